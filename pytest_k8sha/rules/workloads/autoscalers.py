@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, scale_to_zero
+from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, scale_to_zero, shared_claims
 from pytest_k8sha.rules.workloads.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.controls import CAPACITY
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
@@ -55,7 +55,6 @@ def _autoscalers_in(manifests: Manifests) -> Iterator[Finding]:
             "maintenance",
             "{object} can scale down to a single replica",
             code="autoscaler:min-replicas-too-low",
-            remedy="Set minReplicas to at least 2.",
         ),
     ],
     on_copy="configuration",
@@ -152,7 +151,7 @@ def _workload(inventory: Inventory, scaler: Object) -> Workload | None:
 
 
 def _is_worker(inventory: Inventory, scaler: Object) -> bool:
-    """Whether AVL-WRK-001 alone reports its minimum of 1."""
+    """Whether its target is a worker, for which a minimum of 1 is enough."""
     workload = _workload(inventory, scaler)
     return workload is not None and inventory.redundancy_exemption(workload) == SINGLE_WORKER
 
@@ -162,15 +161,16 @@ def _range_problems(inventory: Inventory, scaler: Object) -> Iterator[Autoscaler
     least, most = int(spec.get("minReplicas") or 1), int(spec.get("maxReplicas") or 1)
     to_zero = scale_to_zero.reaches_zero(inventory.indexes, scaler)
     unknown = scale_to_zero.unread_minimum(inventory.indexes, scaler)
+    choices = shared_claims.decision(workload) if (workload := _workload(inventory, scaler)) else ""
     if least < 2 and not (to_zero or unknown or _is_worker(inventory, scaler)):
         observation = f"minReplicas {least}: only one replica is left at low load"
-        yield AutoscalerProblem(
-            "min-replicas-too-low", observation, "set spec.minReplicas: 2 or more", "spec.minReplicas"
-        )
+        remedy = choices or "set spec.minReplicas: 2 or more"
+        yield AutoscalerProblem("min-replicas-too-low", observation, remedy, "spec.minReplicas")
     if most <= least and not (to_zero or unknown):
         observation = f"minReplicas {least}, maxReplicas {most}: it cannot scale up"
+        remedy = "set spec.maxReplicas above spec.minReplicas"
         yield AutoscalerProblem(
-            "no-scaling-range", observation, "set spec.maxReplicas above spec.minReplicas", "spec.maxReplicas"
+            "no-scaling-range", observation, "delete the autoscaler" if choices else remedy, "spec.maxReplicas"
         )
 
 

@@ -14,7 +14,7 @@ from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, unmanaged_pods
+from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, state, unmanaged_pods
 from pytest_k8sha.rules.workloads.container_fields import describe_handler, field_path, is_placeholder
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
@@ -70,6 +70,7 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
             continue
         grace = workload.pod.get("terminationGracePeriodSeconds")
         grace = DEFAULT_GRACE if grace is None else int(grace)
+        no_delay = _needs_no_delay(inventory, workload)
         # A native sidecar stops after the main containers, so the main containers must wait.
         serving = [c for c in inventory.serving(workload) if c in workload.containers] or workload.default_containers
         for container in serving:
@@ -80,8 +81,19 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
                 result = Finding.skipped(result.subject, reason, about=workload)
             elif not result.is_passed and not hook and workload.derived and not custom_kinds.of(workload):
                 result = Finding.skipped(result.subject, "its operator decides how the pods shut down", about=workload)
+            elif not result.is_passed and result.code != "grace-period-too-short" and no_delay:
+                result = Finding.skipped(result.subject, no_delay, about=workload)
             yield result
     yield from unmanaged_pods.unjudged(inventory)
+
+
+def _needs_no_delay(inventory: Inventory, workload: Workload) -> str:
+    """Why a preStop sleep would save no request; empty if it would."""
+    if state.is_database(workload):
+        return "the clients of a database keep their connections open, so a preStop sleep only delays their reconnect"
+    if all(value_at(service, "spec.clusterIP") == "None" for service in inventory.fronts_of(workload)):
+        return "its Services are headless, so clients choose a pod without a load balancer"
+    return ""
 
 
 @check(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from functools import cached_property, wraps
 from typing import Any, TypeVar
@@ -11,7 +12,7 @@ from pytest_k8sha.rules.workloads import limit_ranges, node_affinity, scale_to_z
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
 from pytest_k8sha.rules.workloads.objects import Object, age, budget_selects, newest, subject
 from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.rules.workloads.state import OBSERVED
+from pytest_k8sha.rules.workloads.state import OBSERVED, is_database, may_keep_data, program_of
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.rules.workloads.workload import Workload, long_running, role_of
 
@@ -23,13 +24,15 @@ __all__ = [
 
 T = TypeVar("T")
 
+_METRICS_SERVICE = re.compile(r"-metrics(-service)?$")
+
 HOST = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 ALONE = "one replica with strategy Recreate that gets no requests: a worker that must not run twice"
 """Why some rules do not apply to a workload that `Inventory.must_run_alone`."""
-SINGLE_WORKER = "a worker with one replica and no Service: AVL-WRK-001 reports it"
+SINGLE_WORKER = "a worker with one replica and no Service, whose work only pauses while its pod is replaced"
 
 
 def _per_workload(method: Callable[[Inventory, Workload], T]) -> Callable[[Inventory, Workload], T]:
@@ -95,16 +98,34 @@ class Inventory(Contents):
     def gets_requests(self, workload: Workload) -> bool:
         """Whether a Service selects the workload's pods or a container declares a port, except for metrics and
         health."""
-        return bool(self.fronts_of(workload)) or any(map(_has_traffic_port, workload.containers))
+        ports = [port for container in workload.containers for port in container.get("ports") or []]
+        observed = self._observed_ports(workload)
+        return bool(self.fronts_of(workload)) or any(port.get("containerPort") not in observed for port in ports)
 
     @_per_workload
     def fronts_of(self, workload: Workload) -> list[Object]:
         """Returns the Services that send requests to the workload, except those that only expose its metrics."""
-        return [
-            service
-            for service in self.services_of(workload)
-            if _has_traffic_port(service.get("spec") or {}, default=True)
-        ]
+        observed = self._observed_ports(workload)
+        return [s for s in self.services_of(workload) if not _targets(s) or not _targets(s) <= observed]
+
+    @_per_workload
+    def _observed_ports(self, workload: Workload) -> set[Any]:
+        """The numbers and names of the pods' ports that only serve metrics or probes."""
+        observed: set[Any] = set()
+        served: set[Any] = set()
+        for service in self.services_of(workload):
+            for_metrics = _METRICS_SERVICE.search(service["metadata"]["name"]) and not may_keep_data(workload)
+            for port in value_at(service, "spec.ports") or []:
+                (observed if for_metrics or _is_monitoring_port(port) else served).add(_target(port))
+        for container in workload.containers:
+            for port in container.get("ports") or []:
+                names = {port.get("containerPort"), port.get("name")} - {None}
+                if program_of(container) == "kube-rbac-proxy":  # the usual guard of a metrics port
+                    served -= names
+                    observed |= names
+                elif not names & served and (_is_monitoring_port(port) or names & observed):
+                    observed |= names
+        return observed - served
 
     def must_run_alone(self, workload: Workload) -> bool:
         """Whether the workload is configured as a singleton worker: it has one replica, uses the Recreate strategy, and
@@ -116,9 +137,9 @@ class Inventory(Contents):
 
     @_per_workload
     def is_single_worker(self, workload: Workload) -> bool:
-        """Whether the workload has one replica, no Service except for its metrics, and no host port."""
+        """Whether the workload has one replica, no Service except for its metrics, no host port and no database."""
         single = workload.scalable and self.wanted(workload) == 1 and self.indexes.replica_group(workload) is None
-        return single and not (self.fronts_of(workload) or workload.host_ports)
+        return single and not (self.fronts_of(workload) or workload.host_ports or is_database(workload))
 
     def redundancy_exemption(self, workload: Workload) -> str:
         """Why a rule that needs a second replica skips the workload; empty if the rule applies."""
@@ -166,12 +187,8 @@ class Inventory(Contents):
         These are the containers and native sidecars behind a Service's target port, or else the containers that
         declare a port, or else the default container. A probe of another sidecar therefore does not count.
         """
-        ports = [
-            port for service in self.services_of(workload) for port in (service.get("spec") or {}).get("ports") or []
-        ]
-        target_ports = {
-            p.get("targetPort", p.get("port")) for p in [p for p in ports if not _is_monitoring_port(p)] or ports
-        }
+        target_ports = {target for service in self.services_of(workload) for target in _targets(service)}
+        target_ports = target_ports - self._observed_ports(workload) or target_ports
         if reached := [c for c in long_running(workload.pod) if target_ports & _ports(c)]:
             return reached
         listening = [c for c in workload.containers if c.get("ports")]
@@ -216,11 +233,12 @@ def _is_monitoring_port(port: Mapping[str, Any]) -> bool:
     return bool(OBSERVED.search(f"{port.get('name')} {port.get('targetPort')}"))
 
 
-def _has_traffic_port(spec: Mapping[str, Any], *, default: bool = False) -> bool:
-    """Whether a container or a Service spec has a port whose name does not indicate metrics or probes. Returns
-    ``default`` if it has no port."""
-    ports = spec.get("ports") or []
-    return not all(map(_is_monitoring_port, ports)) if ports else default
+def _target(port: Mapping[str, Any]) -> Any:
+    return port.get("targetPort", port.get("port"))
+
+
+def _targets(service: Object) -> set[Any]:
+    return set(map(_target, value_at(service, "spec.ports") or []))
 
 
 def _ports(container: Mapping[str, Any]) -> set[Any]:

@@ -32,9 +32,10 @@ __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services
     severity="high",
     impact="observe",
     why="A single replica causes an outage during every node failure, drain and update.",
-    remedy="Run two or more replicas; a program that must run alone needs leader election, or a documented exception.",
+    remedy="Run two or more replicas of a service that keeps no data. A database needs replication with failover, and "
+    "a program that must run alone needs leader election; otherwise accept the outage.",
     controls=REDUNDANCY,
-    on_manifests=lambda manifests: replicas(manifests.inventory, 2),
+    on_manifests=lambda manifests: replicas(manifests.inventory, 2, manifests),
     causes=[Cause("single-replica")],
     on_copy="configuration",
 )
@@ -44,7 +45,7 @@ def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
 
 def _three_replicas_in(manifests: Manifests) -> Iterator[Finding]:
     """Skips workloads with one replica, which AVL-WRK-001 reports."""
-    single = {finding.subject for finding in replicas(manifests.inventory, 2) if finding.is_failed}
+    single = {finding.subject for finding in replicas(manifests.inventory, 2, manifests) if finding.is_failed}
     return (finding for finding in replicas(manifests.inventory, 3) if finding.subject not in single)
 
 
@@ -54,28 +55,22 @@ def _three_replicas_in(manifests: Manifests) -> Iterator[Finding]:
     severity="low",
     impact="observe",
     why="With two replicas, a failure during an update or a drain leaves no replica.",
-    remedy="Run three replicas, one in each zone.",
+    remedy="Run three replicas, one in each zone. A database gets a further member only through its replication.",
     controls=REDUNDANCY,
     on_manifests=_three_replicas_in,
-    causes=[
-        Cause(
-            "too-few-replicas",
-            "hygiene",
-            "{object} {has|have} no spare replica during a drain",
-            remedy="Run at least 3 replicas, so that one can fail while another is drained.",
-        )
-    ],
+    causes=[Cause("too-few-replicas", "hygiene", "{object} {has|have} no spare replica during a drain")],
     on_copy="configuration",
 )
 def check_three_replicas(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, replicas(inventory, 3), replica_fixes.fix))
 
 
-def replicas(inventory: Inventory, least: int) -> Iterator[Finding]:
-    """Each workload has ``least`` or more replicas, at the minimum of its autoscaler too."""
+def replicas(inventory: Inventory, least: int, manifests: Manifests | None = None) -> Iterator[Finding]:
+    """Each workload has ``least`` or more replicas, at the minimum of its autoscaler too. In manifests, a workload
+    without a Service is a worker only if they show the Services."""
     for workload in inventory.scalable:
         exemption, scaler = inventory.redundancy_exemption(workload), inventory.indexes.autoscaler_of(workload)
-        if exemption and (exemption != SINGLE_WORKER or least > 2):
+        if exemption and (exemption != SINGLE_WORKER or not manifests or manifests.shows_services(workload.namespace)):
             yield Finding.skipped(workload, exemption)
             continue
         if reason := scale_to_zero.unread_minimum(inventory.indexes, scaler):
@@ -100,6 +95,8 @@ def replicas(inventory: Inventory, least: int) -> Iterator[Finding]:
 
 
 def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | None, least: int) -> str:
+    if choices := shared_claims.decision(workload):
+        return choices
     if scaler is not None and (source := scale_to_zero.source_of(scaler)):
         remedy = f"set {source.minimum_field}: {least} in {source}"
     elif scaler is not None:
@@ -112,7 +109,7 @@ def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | No
         remedy = f"set spec.replicas: {least}"
         if workload.kind == "Deployment" and workload.replicas == 1 and not inventory.gets_requests(workload):
             remedy += ", or spec.strategy.type: Recreate for a worker that must not run twice"
-    return shared_claims.qualified(workload, remedy)
+    return remedy if scaler else shared_claims.qualified(workload, remedy)
 
 
 def _stateful_services_in(manifests: Manifests) -> Iterator[Finding]:
@@ -171,7 +168,8 @@ def stateful_services(inventory: Inventory) -> Iterator[Finding]:
             remedy, code = f"set spec.selector of Service {name} to {text(workload.labels)}", "selector-mismatch"
         else:
             observation = f"headless Service {name}"
-        if code == "missing-service-name" and inventory.is_single_worker(workload):
+        is_unused = not name or (governing is None and not inventory.gets_requests(workload))
+        if is_unused and inventory.is_single_worker(workload):
             yield Finding.skipped(workload, SINGLE_WORKER)
             continue
         yield Finding.that(

@@ -1,17 +1,53 @@
-"""Remedies for a workload whose only pod writes to a claim that a second pod would share."""
+"""The advice for a workload whose replicas would share data, or would conflict: another replica needs a decision."""
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.workloads import namespaces, operators, singletons, state
+
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.rules.workloads.workload import Workload
+
+_CONTROLLER = re.compile(r"\b(controller|operator|scheduler|exporter)\b")
+_REPLICATED = re.compile(r"\b(ingress|traefik|kong|coredns|kube-dns|webhook|istiod|metrics-server)|gateway\b")
+"""Matches the names of add-on components that are made to run several replicas."""
+
+
+def decision(workload: Workload) -> str:
+    """The choices for a workload that must not simply get another replica; empty for any other workload."""
+    if reason := singletons.exemption(workload.pod):
+        return f"accept an outage while its pod is replaced: {reason}"
+    replicated = workload.replicas_field if workload.derived else operators.fields_of(workload.operator).get("replicas")
+    if replicated or not state.may_keep_data(workload):  # an operator gives a new replica its data
+        return ""
+    data = f"its data ({', '.join(state.data_volumes(workload)) or 'in the pod'})"
+    if workload.replicas > 1:
+        return f"decide whether it needs another member, and add one only by a procedure that replicates {data}"
+    choices = "move the data to a database or object store"
+    if state.is_database(workload):
+        choices = "set up replication with failover, move to an operator or a managed service that does"
+    return f"decide how to protect {data}, which more replicas would not replicate: {choices}, or accept the outage"
+
+
+def may_run_alone(workload: Workload) -> bool:
+    """Whether only the documentation of its program can tell if a second replica is safe."""
+    if workload.replicas > 1 or workload.operator or _REPLICATED.search(workload.name):
+        return False
+    return (
+        workload.kind == "StatefulSet"
+        or bool(_CONTROLLER.search(workload.name))
+        or namespaces.is_system(workload.namespace)
+    )
 
 
 def qualified(workload: Workload, remedy: str) -> str:
-    """A remedy that runs two pods at once, with its condition: two databases on one volume corrupt it."""
-    claims = [volume.get("persistentVolumeClaim") for volume in workload.pod.get("volumes") or []]
-    names = ", ".join(str(claim.get("claimName")) for claim in claims if claim and not claim.get("readOnly"))
-    if not names or workload.replicas > 1:
-        return remedy
-    return f"replicate its data, with a claim for each pod; only if two pods may write to claim {names}, {remedy}"
+    """A remedy that runs more pods at once, with its condition, or else the decision that replaces it."""
+    if choices := decision(workload):
+        return choices
+    if may_run_alone(workload):
+        return (
+            f"accept the outage, unless its program supports several replicas, as with leader election; if so, {remedy}"
+        )
+    return remedy

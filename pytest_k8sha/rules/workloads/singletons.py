@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.core.add_ons import SingletonProgram
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.rules.workloads.state import program_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
@@ -16,11 +17,10 @@ SINGLETON_PROGRAMS: ExtensionPoint[SingletonProgram] = ExtensionPoint("AddOn.sin
 
 
 def runs_in(program: SingletonProgram, container: Object) -> bool:
-    image = str(container.get("image")).partition("@")[0].rpartition("/")[2].partition(":")[0]
     arguments = [*(container.get("command") or ()), *(container.get("args") or ())]
     # On a twin the subcommand is redacted, and advice to add a replica could corrupt data.
     may_match = (argument == program.subcommand or PLACEHOLDER.fullmatch(str(argument)) for argument in arguments[:2])
-    return image == program.image and (not program.subcommand or any(may_match))
+    return program_of(container) == program.image and (not program.subcommand or any(may_match))
 
 
 def exemption(pod_spec: Object) -> str:

@@ -15,7 +15,7 @@ DATA_PORTS = frozenset(
 )
 """The usual ports of databases, caches and message brokers."""
 
-OBSERVED = re.compile("metrics|prometheus|monitoring|health|probe")
+OBSERVED = re.compile("metrics|prometheus|monitoring|health|probe|reloader")
 """Matches the names of metrics and health ports. Requests to them may fail while a pod is replaced."""
 
 _DATABASE = re.compile(

@@ -41,8 +41,8 @@ def _rollout_in(manifests: Manifests) -> Iterator[Finding]:
     impact="observe",
     why="A rolling update ignores the PodDisruptionBudget, and the Recreate strategy stops all replicas at every "
     "update.",
-    remedy="Use RollingUpdate with maxUnavailable: 0. The new pod needs room next to the old ones: check required "
-    "anti-affinity, host ports, ReadWriteOnce volumes and quotas first.",
+    remedy="If a host port, required anti-affinity, a volume or a quota leaves no room for an extra pod, let an old "
+    "pod stop first. Otherwise use RollingUpdate with maxUnavailable: 0.",
     controls=REDUNDANCY,
     on_manifests=_rollout_in,
     causes=[
@@ -58,6 +58,8 @@ def _rollout_in(manifests: Manifests) -> Iterator[Finding]:
             "maintenance",
             "{object} cannot start the extra pod that an update needs",
             code="surge-pod-blocked",
+            remedy="Let an old pod stop first (maxUnavailable: 1, maxSurge: 0), which interrupts a workload with one "
+            "replica. Or remove what blocks the extra pod.",
         ),
     ],
     on_copy="configuration",
@@ -101,16 +103,20 @@ def _recreate(inventory: Inventory, autoscalers: NodeAutoscalers, workload: Work
     if inventory.indexes.replica_group(workload):
         return Finding.skipped(workload, "its operator updates it as one of several replicas")
     remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1"
-    if obstacle := surge.obstacle(inventory, autoscalers, workload):
+    if inventory.wanted(workload) == 1 and (choices := shared_claims.decision(workload)):
+        remedy = f"keep Recreate, so that two pods never run at once, and {choices}"
+    elif obstacle := surge.obstacle(inventory, autoscalers, workload):
         if obstacle.claim or inventory.wanted(workload) == 1:
             remedy = f"keep Recreate for now, as {obstacle.reason}; first {obstacle.remedy}, then use RollingUpdate"
         else:
             remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 1, maxSurge: 0"
+    elif inventory.wanted(workload) == 1:
+        remedy = shared_claims.qualified(workload, remedy)
     return Finding.failed(
         workload,
         "strategy Recreate: every update stops all replicas before the first new one starts",
         rule=_RULE,
-        remedy=remedy if obstacle else shared_claims.qualified(workload, remedy),
+        remedy=remedy,
         field="spec.strategy.type",
         code="recreate-strategy",
     )
@@ -148,13 +154,19 @@ def _rolling(
     )
     obstacle = None if result.is_passed and unavailable else surge.obstacle(inventory, autoscalers, workload)
     if obstacle is None:
-        return result
+        choices = shared_claims.decision(workload) if result.is_failed and replicas == 1 else ""
+        return replace(result, remedy=choices or result.remedy)  # a surge pod would be a second replica
     if obstacle.claim:
-        remedy = f"{obstacle.remedy}; until then stop the old pod first (spec.strategy.type: Recreate)"
+        remedy = "stop the old pod first (spec.strategy.type: Recreate, without spec.strategy.rollingUpdate)"
     elif replicas > stay:
         remedy = f"set {path}.maxUnavailable: 1"
+    elif unavailable:
+        remedy = f"{obstacle.remedy} to make room for an extra pod; until then set {path}.maxUnavailable: 1"
     else:
-        remedy = f"{obstacle.remedy}; or run more replicas than must stay available, with {path}.maxUnavailable: 1"
+        remedy = (
+            f"stop an old pod first ({path}.maxUnavailable: 1, maxSurge: 0), which leaves {replicas - 1} serving "
+            f"during an update; or {obstacle.remedy}"
+        )
     if unavailable:
         return replace(result, remedy=f"{remedy} (not 0, as {obstacle.reason})", location=Location(path))
     observation = (
@@ -174,12 +186,13 @@ def _stateful_rollout(workload: Workload) -> Finding:
     unavailable = min(workload.replicas, max(1, scaled(max_unavailable, workload.replicas, up=False)))
     if strategy.get("type") == "OnDelete":
         return Finding.skipped(workload, "updateStrategy OnDelete: pods are updated only when an operator deletes them")
+    remedy = "set spec.updateStrategy.rollingUpdate.maxUnavailable: 1"
     return Finding.that(
         workload.replicas - unavailable >= 1,
         workload,
         f"an update stops {unavailable} of {workload.replicas} replicas at a time",
         rule=_RULE,
-        remedy="run at least 2 replicas (spec.replicas), with spec.updateStrategy.rollingUpdate.maxUnavailable: 1",
+        remedy=remedy if workload.replicas > 1 else shared_claims.qualified(workload, "set spec.replicas: 2"),
         field="spec.replicas",
         code="max-unavailable-too-high",
     )

@@ -9,7 +9,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import budgets, node_autoscalers, unmanaged_pods
+from pytest_k8sha.rules.workloads import budgets, node_autoscalers, shared_claims, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, is_ready
 
@@ -165,6 +165,8 @@ def _report_blocked(judge: Judge, workload: Workload, pod: Object, error: ApiErr
 
 
 def _remedy(workload: Workload) -> str:
+    if workload.replicas == 1 and (choices := shared_claims.decision(workload)):
+        return f"remove its PodDisruptionBudget, which can only block drains, and {choices}"
     if operator := workload.operator:
         owner = f"{operator['kind']} {operator['name']}"
         return f"run more ready replicas than its budget requires, or relax the budget; both are configured in {owner}"

@@ -345,7 +345,7 @@ class _Loss:
                 seen=f"evicted {subject.evicted}; {subject.least} other replicas stayed ready, and the lost one waits "
                 "for its node, because at most one pod per name may run",
                 rule="a StatefulSet keeps a ready replica while a node is lost",
-                remedy="run three replicas (spec.replicas) spread over nodes; to release the pods of a lost node, "
+                remedy="replicate its data to other nodes, with failover; to release the pods of a lost node, "
                 "first make sure that it is powered off, then taint it node.kubernetes.io/out-of-service",
                 code="no-ready-replica",
             )

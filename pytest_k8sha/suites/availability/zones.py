@@ -14,7 +14,7 @@ from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes import failure_domains
 from pytest_k8sha.faults.probes.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.rules.workloads import service_frontends
+from pytest_k8sha.rules.workloads import service_frontends, shared_claims
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory
 from pytest_k8sha.suites.availability.draining import require_workloads
 
@@ -83,8 +83,11 @@ def lose(
             workload,
             seen=f"{len(survivors)} of {len(ready)} ready pods were outside of {domain} when it was lost",
             rule="some ready pods are outside the lost zone or node",
-            remedy="run two or more replicas, with a topologySpreadConstraint on "
-            f"{ZONE if failure_domain.zone else HOST}, whenUnsatisfiable: DoNotSchedule",
+            remedy=(
+                shared_claims.qualified(workload, "run two or more replicas") + "; " if workload.replicas < 2 else ""
+            )
+            + f"spread the pods by a topologySpreadConstraint on {ZONE if failure_domain.zone else HOST}, with "
+            "whenUnsatisfiable: DoNotSchedule",
             code="single-zone" if failure_domain.zone else "single-node",
         )
     traffic.judge(judge)

@@ -1,12 +1,13 @@
 """Support for the ApplicationSets of Argo CD. The system ``gitops`` recognizes the objects that Argo CD applies."""
 
-from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, LintSupport, ReadRule, SingletonProgram, System
 
 SYSTEM = System(
     "Argo CD ApplicationSet",
     __name__,
     reads=[ReadRule("argoproj.io", ["applicationsets"], ["failover"])],
     provides=[
+        AddOn(singleton_programs=[SingletonProgram("dex", "rundex")]),  # Argo CD gives it an in-memory database
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

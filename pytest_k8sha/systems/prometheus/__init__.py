@@ -1,6 +1,15 @@
 """Support for Prometheus and its operator."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadinessRule, ReadRule, System
+from pytest_k8sha.extension import (
+    AddOn,
+    Lazy,
+    LintSupport,
+    PassiveResources,
+    ReadinessRule,
+    ReadRule,
+    SingletonProgram,
+    System,
+)
 
 GROUP = "monitoring.coreos.com"
 
@@ -17,7 +26,8 @@ SYSTEM = System(
                     "monitoring.coreos.com",
                     ["ServiceMonitor", "PodMonitor", "Probe", "PrometheusRule", "AlertmanagerConfig"],
                 )
-            ]
+            ],
+            singleton_programs=[SingletonProgram("kube-state-metrics")],  # each replica exports every series
         ),
         Lazy("Check", ".checks:CHECKS"),
         LintSupport(

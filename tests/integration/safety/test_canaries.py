@@ -36,7 +36,7 @@ spec:
       - name: store
         image: registry.example.com/store:1
         command: [store, --listen]
-        ports: [{containerPort: 6379}]
+        ports: [{containerPort: 7379}]
         readinessProbe: {exec: {command: [store-cli, -a]}}
         livenessProbe: {exec: {command: [store-cli, -a]}}
         lifecycle: {preStop: {exec: {command: [store-cli, shutdown]}}}
@@ -50,7 +50,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata: {name: store, namespace: default}
-spec: {selector: {app: store}, ports: [{name: store, port: 6379}, {name: web, port: 80}]}
+spec: {selector: {app: store}, ports: [{name: store, port: 7379}, {name: web, port: 80}]}
 """.replace("CONTROL", CONTROL)
 TENANTS = ("north", "south")
 

@@ -45,6 +45,11 @@ apiVersion: v1
 kind: Secret
 metadata: {name: reports, namespace: default}
 ---
+apiVersion: v1
+kind: Service
+metadata: {name: reports, namespace: default}
+spec: {selector: {app: reports}, ports: [{port: 80}]}
+---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata: {name: shop, namespace: shop}

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
-from pytest_k8sha.rules.workloads import scale_to_zero
+from pytest_k8sha.rules.workloads import scale_to_zero, shared_claims
 from pytest_k8sha.rules.workloads.budget_arithmetic import desired_healthy
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets, rollouts, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload
@@ -31,9 +31,8 @@ def _may_scale(planner: Planner, workload: Workload) -> bool:
         return False
     if scaler and scaler["spec"]["maxReplicas"] <= REPLICAS:
         return False
-    # A worker may do its work twice, unless it was written for several pods. With a port it would also need probes.
-    expects_peers = scaler or any(term.selects_self for term in terms)
-    if inventory.is_single_worker(workload) and (inventory.gets_requests(workload) or not expects_peers):
+    may_run_alone = inventory.is_single_worker(workload) or shared_claims.may_run_alone(workload)
+    if shared_claims.decision(workload) or (may_run_alone and not scaler):
         return False
     zones = planner.nodes_by_zone(workload)
     domains = {HOST: zones.total(), ZONE: len(zones)}

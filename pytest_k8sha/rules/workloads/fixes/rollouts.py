@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.rules.workloads import surge
+from pytest_k8sha.rules.workloads import singletons, surge
 from pytest_k8sha.rules.workloads.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.container_fields import field_path
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.objects import is_ready, value_at
 from pytest_k8sha.rules.workloads.spread_terms import terms_of
+from pytest_k8sha.rules.workloads.state import DATA_PORTS, may_keep_data
 from pytest_k8sha.rules.workloads.topology import claim_names
 from pytest_k8sha.rules.workloads.workload import long_running
 
@@ -20,18 +21,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.model import Object, Workload
 
-DATA_PORTS = frozenset(
-    {1433, 1521, 1883, 2181, 2379, 3306, 4222, 5432, 5672, 5984, 6379, 7687, 8086, 8123, 9042, 9092, 9200, 11211, 27017}
-)
-"""The usual ports of databases, caches and message brokers."""
-
 
 def holds_data(workload: Workload) -> bool:
     """Whether the pods may have data of their own, which a second pod would not have or would corrupt."""
     volumes = workload.pod.get("volumes") or []
     ports = {port.get("containerPort") for container in workload.containers for port in container.get("ports") or []}
     persistent = any({"persistentVolumeClaim", "hostPath", "nfs", "iscsi", "ephemeral"} & {*item} for item in volumes)
-    return workload.kind == "StatefulSet" or persistent or bool(ports & DATA_PORTS)
+    return workload.kind == "StatefulSet" or persistent or bool(ports & DATA_PORTS) or may_keep_data(workload)
 
 
 def is_recreated(workload: Workload) -> bool:
@@ -140,8 +136,8 @@ def fix(planner: Planner, result: Finding) -> Fix | None:
     if workload is None or workload.kind != "Deployment" or not can_replace_pods(planner, workload):
         return None
     inventory, recreated = planner.inventory, is_recreated(workload)
-    if recreated and (inventory.wanted(workload) == 1 or holds_data(workload)):
-        return None  # Recreate may be what keeps two pods from running at once
+    if singletons.exemption(workload.pod) or (recreated and (inventory.wanted(workload) == 1 or holds_data(workload))):
+        return None  # the strategy may be what keeps two pods from running at once
     # A constraint that counts the old pods can block a surge pod, and leaves the new pods unevenly spread.
     counts_old_pods = any(term.hard and term.is_constraint and not term.per_revision for term in terms_of(workload))
     if has_room(planner, workload) and not counts_old_pods:

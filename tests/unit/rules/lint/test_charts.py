@@ -13,12 +13,12 @@ CHARTS = Path(__file__).parents[2] / "data" / "lint" / "charts"
 
 FINDINGS = {
     "argo-cd": {
-        "argocd-application-controller": "AVL-STS-001 AVL-WRK-001 AVL-WRK-004",
+        "argocd-application-controller": "AVL-WRK-004",
         "argocd-server": "AVL-PDB-001 AVL-SPR-001 AVL-WRK-002 AVL-WRK-003",
     },
     "cert-manager": {
-        "cert-manager": "AVL-WRK-001 AVL-WRK-004",
-        "cert-manager-cainjector": "AVL-WRK-001 AVL-WRK-004",
+        "cert-manager": "AVL-WRK-004",
+        "cert-manager-cainjector": "AVL-WRK-004",
         "cert-manager-webhook": "AVL-WRK-001 AVL-WRK-003 AVL-WRK-004",
     },
     # By its name the port serves users; that it is for metrics alone cannot be seen.
@@ -35,28 +35,28 @@ FINDINGS = {
         "mon-prometheus": "AVL-PRM-003",
         "mon-general": "LNT-072",  # this Prometheus has no ruleSelector
     },
-    "redis": {"cache-redis-master": "AVL-WRK-001 AVL-WRK-003", "cache-redis-replicas": "AVL-SPR-001"},
-    "wordpress": {"blog-mariadb": "AVL-WRK-001 AVL-WRK-003", "blog-wordpress": "AVL-WRK-001 AVL-WRK-003"},
+    "redis": {"cache-redis-master": "AVL-WRK-001", "cache-redis-replicas": "AVL-SPR-001"},
+    "wordpress": {"blog-mariadb": "AVL-WRK-001", "blog-wordpress": "AVL-WRK-001 AVL-WRK-003"},
     "alertmanager": {"alertmanager": "AVL-PDB-001 AVL-PRB-002 AVL-SPR-001 AVL-WRK-003 AVL-WRK-004"},
     "argo-rollouts": {"argo-rollouts": "AVL-PDB-001 AVL-SPR-001 AVL-WRK-002 AVL-WRK-004"},
     "aws-load-balancer-controller": {
         "aws-load-balancer-controller": "AVL-PDB-001 AVL-SPR-001 AVL-WRK-002 AVL-WRK-003 AVL-WRK-004"
     },
     "aws-vpc-cni": {"aws-node": "AVL-WRK-004"},
-    "chaos-mesh": {"chaos-daemon": "AVL-PRB-001 AVL-WRK-003 AVL-WRK-004"},
+    "chaos-mesh": {"chaos-daemon": "AVL-PRB-001 AVL-WRK-004"},
     "cloudnative-pg-barman": {"barman-cloud": "AVL-WRK-001 AVL-WRK-003 AVL-WRK-004 AVL-WRK-006"},
     "cockroachdb": {"cockroachdb": "AVL-SPR-001 AVL-WRK-003 AVL-WRK-004"},
     "coredns": {"coredns": "AVL-WRK-001 AVL-WRK-006"},
-    "elasticsearch": {"elasticsearch": "AVL-PRB-001 AVL-WRK-003"},
+    "elasticsearch": {"elasticsearch": "AVL-PRB-001"},
     "gatekeeper": {"gatekeeper": "AVL-SPR-001"},
-    "keda": {"keda-operator": "AVL-WRK-001"},
+    "keda": {},
     "kong": {"kong": "AVL-WRK-001 AVL-WRK-004"},
-    "kube-state-metrics": {"kube-state-metrics": "AVL-WRK-001 AVL-WRK-003 AVL-WRK-004"},
+    "kube-state-metrics": {"kube-state-metrics": "AVL-WRK-004"},
     "kyverno": {"kyverno": "AVL-WRK-001 AVL-WRK-003"},
     "nats": {"nats": "AVL-SPR-001 AVL-WRK-004"},
     "online-boutique": {
         "email": "AVL-PRB-001 AVL-PRB-002 AVL-WRK-001 AVL-WRK-003",
-        "redis-cart": "AVL-PRB-001 AVL-WRK-001 AVL-WRK-003",
+        "redis-cart": "AVL-PRB-001 AVL-WRK-001",
     },
     "podinfo": {"podinfo": "AVL-SPR-001 AVL-WRK-003 AVL-WRK-004"},
     "promtail": {"promtail": "AVL-WRK-004"},
@@ -81,8 +81,8 @@ def test_a_chart_has_these_findings_alone(chart: str) -> None:
     """A further finding is a false alarm until a maintainer has judged it."""
     checks: dict[str, set[str]] = {}
     result = linted(chart)
-    # A script as preStop does not show how long it waits.
-    assert any(check == "AVL-WRK-003" for check, *_ in result.unknown) == (chart == "redis")
+    # The preStop script of Redis does not show how long it waits, but a database needs no delay.
+    assert not any(check == "AVL-WRK-003" for check, *_ in result.unknown)
     for finding in result.findings:
         name = finding.message.split()[1].partition("/")[2].rstrip(":")
         checks.setdefault(name, set()).add(finding.rule.id)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -73,8 +74,7 @@ def test_without_a_named_port_the_named_container_counts() -> None:
 
 
 def test_a_worker_that_must_not_run_twice_is_right_alone() -> None:
-    """It gets no requests, and an update stops it before it starts the next one. With a port it would serve, and with a
-    rolling update it could have a second replica."""
+    """It gets no requests, and an update stops it before it starts the next one. With a host port it would serve."""
     rules = (containers.probes, partial(references.replicas, least=2), budgets.rollout, spread.losses)
 
     def judged(strategy: str, **container: Any) -> list[bool | None]:
@@ -82,9 +82,9 @@ def test_a_worker_that_must_not_run_twice_is_right_alone() -> None:
         return [next(iter(rule(inventory(worker)))).ok for rule in rules]
 
     assert judged("Recreate") == [None, None, None, None]
-    assert judged("Recreate", ports=[PORT])[:3] == [None, False, None]
+    assert judged("Recreate", ports=[PORT])[:3] == [None, None, None]
     assert judged("Recreate", ports=[{**PORT, "hostPort": 80}])[:3] == [False, False, False]
-    assert judged("RollingUpdate")[:2] == [None, False]
+    assert judged("RollingUpdate")[:2] == [None, None]
 
 
 @pytest.mark.parametrize(
@@ -254,8 +254,9 @@ def test_init_containers_have_images_too() -> None:
 
 
 def test_the_remedy_for_a_single_worker_names_recreate() -> None:
-    """A rolling update runs it twice, so it can have two replicas."""
-    (rolling,) = references.replicas(inventory(workload(pod=pod({"ports": []}), replicas=1), services=[]), 2)
+    """Only manifests that may lack its Service report it. A rolling update runs it twice."""
+    manifests: Any = SimpleNamespace(shows_services=lambda _: False)
+    (rolling,) = references.replicas(inventory(workload(pod=pod({"ports": []}), replicas=1)), 2, manifests)
     assert (rolling.ok, "spec.strategy.type: Recreate" in rolling.remedy) == (False, True)
     (serving,) = references.replicas(inventory(workload(replicas=1), services=[service("web")]), 2)
     assert (serving.ok, serving.code) == (False, "single-replica")

@@ -108,7 +108,12 @@ def test_one_deployment_for_each_replica_is_one_workload() -> None:
     ]
     for member in members:
         owned(member.obj, top)
-    read = cluster(top, workloads=tuple(members), budgets=[budget("mon", "mon", maxUnavailable=1)])
+    read = cluster(
+        top,
+        workloads=tuple(members),
+        budgets=[budget("mon", "mon", maxUnavailable=1)],
+        services=[service("mgr", "mgr")],
+    )
     assert replicas(read) == {"CephCluster shop/ceph (main)": 3, "Deployment shop/mgr-a": 1}
     [single] = bad(references.replicas(read, 2))
     assert "CephCluster ceph" in single.remedy
@@ -215,12 +220,12 @@ def test_a_knative_revision_has_its_own_minimum() -> None:
     web.obj["metadata"]["labels"] = {"serving.knative.dev/revision": "web-1"}
     assert verdicts(references.replicas(inventory(web, services=[service()]), 2)) == {str(web): None}
     web.obj["metadata"]["annotations"] = {"autoscaling.knative.dev/min-scale": "1"}
-    assert "min-scale: 2" in bad(references.replicas(inventory(web), 2))[0].remedy
+    assert "min-scale: 2" in bad(references.replicas(inventory(web, services=[service()]), 2))[0].remedy
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
-def test_a_single_worker_gets_one_finding(kind: str, tmp_path: Path) -> None:
-    """On a cluster and in the linter."""
+def test_a_single_worker_is_no_problem(kind: str, tmp_path: Path) -> None:
+    """The linter reports it once if the manifests have no Service, since its Service may be elsewhere."""
     worker = workload(kind=kind, replicas=1, pod={"containers": [MAIN]}, selector={"matchLabels": {"app": "web"}})
     read = inventory(worker, pods=pods(worker, "node-0"))
     rules = [
@@ -229,7 +234,7 @@ def test_a_single_worker_gets_one_finding(kind: str, tmp_path: Path) -> None:
         *(spread.spread_constraints, spread.replaceable, spread.placement, spread.losses),
         *(containers.probes, containers.distinct_probes, containers.shutdown, containers.resources, containers.images),
     ]
-    assert codes(result for rule in rules for result in rule(read)) == ["single-replica"]
+    assert codes(result for rule in rules for result in rule(read)) == []
     assert linted(tmp_path, worker.obj | {"apiVersion": "apps/v1"}) == {"AVL-WRK-001"}
 
 
@@ -257,7 +262,7 @@ def claim(name: str) -> Object:
     ],
 )
 def test_an_update_needs_room_for_one_more_pod(count: int, pod: Object, code: str) -> None:
-    """The default of 25% is 0 for up to three replicas. No remedy asks for 0 then."""
+    """The default of 25% is 0 for up to three replicas. No remedy asks for 0 then, or for two pods on a claim."""
     objects = [
         thing("PersistentVolumeClaim", "block", accessModes=["ReadWriteOnce"]),
         thing("PersistentVolumeClaim", "shared", accessModes=["ReadWriteMany"]),
@@ -267,7 +272,8 @@ def test_an_update_needs_room_for_one_more_pod(count: int, pod: Object, code: st
         web = workload(replicas=count, pod={"containers": [MAIN], **pod}, strategy=strategy)
         running = pods(web, *[f"node-{n}" for n in range(count)])
         [result] = budgets.rollout(cluster(*objects, workloads=(web,), pods=running, services=[service()]))
-        assert ("maxUnavailable: 0" in result.remedy) is not bool(code)
+        second_pod_on_claim = result.is_failed and "volumes" in pod
+        assert ("maxUnavailable: 0" in result.remedy) is not bool(code or second_pod_on_claim)
         if not strategy:
             assert codes([result]) == ([f"surge-pod-blocked:{code}"] if code else [])
 

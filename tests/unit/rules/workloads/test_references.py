@@ -26,7 +26,11 @@ def scaler(name: str = "web", *, least: int | None = 2, most: int = 5, **more: A
 def test_replicas_count_at_an_autoscalers_minimum() -> None:
     """Five now and one on a quiet day is one; an absent number is one; one scaled to 0 is not meant to run."""
     found = inventory(
-        workload(replicas=5), workload("a", replicas=None), workload("b", replicas=0), autoscalers=[scaler(least=None)]
+        workload(replicas=5),
+        workload("a", replicas=None),
+        workload("b", replicas=0),
+        autoscalers=[scaler(least=None)],
+        services=[service(), service("a", "a")],
     )
     assert verdicts(references.replicas(found, 2)) == {
         "Deployment shop/web": False,

@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.workloads import state
+from pytest_k8sha.rules.workloads import (
+    autoscalers,
+    container_probes,
+    container_shutdown,
+    references,
+    spread,
+    state,
+    updates,
+)
 from pytest_k8sha.rules.workloads.workload import Workload
+from tests.unit.rules.workloads.test_fixes import cluster, fixes, web
+from tests.unit.workload_sample import bad, inventory, service, thing, workload
 
 CLAIM = {"persistentVolumeClaim": {"claimName": "files"}}
 
@@ -24,7 +35,7 @@ def running(
 
 
 @pytest.mark.parametrize(
-    ("workload", "database", "data"),
+    ("subject", "database", "data"),
     [
         (running("redis:alpine", 6379), True, True),
         (running("redis:7"), True, True),
@@ -43,6 +54,82 @@ def running(
         (running("web:1", 8080, volume={"persistentVolumeClaim": {"claimName": "a", "readOnly": True}}), False, False),
     ],
 )
-def test_databases_and_other_data(workload: Workload, database: bool, data: bool) -> None:
+def test_databases_and_other_data(subject: Workload, database: bool, data: bool) -> None:
     """A server is a database; its proxies, tools and clients are not; temporary files are no data."""
-    assert (state.is_database(workload), state.may_keep_data(workload)) == (database, data)
+    assert (state.is_database(subject), state.may_keep_data(subject)) == (database, data)
+
+
+REDIS = {"image": "redis:7", "ports": [{"name": "http", "containerPort": 6379}]}
+DATA = {"volumeMounts": [{"name": "store", "mountPath": "/var/lib/app"}]}
+TEMPLATES = [{"metadata": {"name": "data"}}]
+NO_SECOND_REPLICA = {
+    "database": web(container=REDIS, replicas=1),
+    "StatefulSet": web(kind="StatefulSet", replicas=1, volumeClaimTemplates=TEMPLATES),
+    "emptyDir": web({"volumes": [{"name": "store", "emptyDir": {}}]}, DATA, replicas=1),
+    "Recreate": web(container=REDIS, replicas=1, strategy={"type": "Recreate"}),
+}
+
+
+@pytest.mark.parametrize("scaled", [False, True])
+@pytest.mark.parametrize("subject", NO_SECOND_REPLICA.values(), ids=NO_SECOND_REPLICA.keys())
+def test_data_needs_a_decision_instead_of_replicas(subject: Workload, scaled: bool) -> None:
+    """No rule names a replica count, and there is no patch."""
+    scaler = thing("HorizontalPodAutoscaler", scaleTargetRef={"kind": subject.kind, "name": "web"}, maxReplicas=5)
+    objects = cluster(subject, *[scaler] * scaled)
+    findings = [*references.replicas(objects, 2), *references.replicas(objects, 3), *updates.rollout(objects)]
+    remedies = [
+        f.remedy for f in bad([*findings, *spread.losses(objects), *autoscalers.autoscalers(objects, real=False)])
+    ]
+    assert len(remedies) >= 4
+    assert all("decide" in remedy and not re.search(r"[Rr]eplicas: \d|\d replicas", remedy) for remedy in remedies)
+    assert fixes(references.check_two_replicas, objects) == [None]
+
+
+@pytest.mark.parametrize(
+    ("name", "patched"), [("web", True), ("ingress-nginx-controller", True), ("billing-operator", False)]
+)
+def test_a_controller_is_scaled_only_if_it_is_made_for_that(name: str, patched: bool) -> None:
+    subject = web(replicas=1)
+    subject.obj["metadata"]["name"] = name
+    assert [fix is not None for fix in fixes(references.check_two_replicas, cluster(subject))] == [patched]
+
+
+@pytest.mark.parametrize(
+    "container", [{"image": "dex:v2", "command": ["/shared/argocd-dex", "rundex"]}, {"image": "kube-state-metrics:v2"}]
+)
+def test_a_known_singleton_needs_no_second_replica(container: dict[str, Any]) -> None:
+    assert not bad(references.replicas(cluster(web(container=container, replicas=1)), 2))
+
+
+@pytest.mark.parametrize(
+    ("container", "front", "drops", "probed"),
+    [
+        ({}, service(), True, True),
+        ({}, service(clusterIP="None"), False, True),
+        (REDIS, service(), False, True),
+        ({}, service("web-metrics-service"), False, False),
+        ({}, service(ports=[{"name": "metrics", "port": 8080}]), False, False),
+        ({"image": "kube-rbac-proxy:1"}, service(), False, False),
+    ],
+)
+def test_only_requests_need_a_delay_and_probes(
+    container: dict[str, Any], front: dict[str, Any], drops: bool, probed: bool
+) -> None:
+    objects = inventory(web(container=container), services=[front])
+    assert bool(bad(container_shutdown.shutdown(objects))) is drops
+    assert bool(bad(container_probes.probes(objects))) is probed
+
+
+@pytest.mark.parametrize(("image", "reported"), [("controller:1", False), ("redis:7", True)])
+def test_a_single_pod_without_its_headless_service(image: str, reported: bool) -> None:
+    """Only a database has clients that need it."""
+    pod = {"containers": [{"name": "main", "image": image}]}
+    objects = inventory(workload(kind="StatefulSet", replicas=1, serviceName="web", pod=pod))
+    assert bool(bad(references.stateful_services(objects))) is reported
+
+
+def test_a_host_port_needs_the_old_pod_to_stop_first() -> None:
+    subject = web(container={"ports": [{"containerPort": 80, "hostPort": 80}]}, replicas=1)
+    [finding] = bad(updates.rollout(cluster(subject, size=1)))
+    assert "maxUnavailable: 1, maxSurge: 0" in finding.remedy
+    assert "more replicas" not in finding.remedy
