@@ -46,9 +46,9 @@ def fix(
 ) -> None:
     """Print the YAML and the kubectl commands that fix the problems of a run. It never contacts a cluster.
 
-    PROBLEM is the id of a problem, a cause or a check (default: every problem that is not accepted). Commands for
-    objects that another tool manages are commented out, because it would revert them. Problems that need a decision
-    are listed with their remedies.
+    PROBLEM is the id of a problem, a cause or a check (default: every problem that is not accepted). A workload
+    gets one patch for all of its problems. An object that Helm, Flux or Argo CD manages gets a Kustomize patch, and
+    its command is commented out. Problems that need a decision are listed with their remedies.
     """
     from pytest_k8sha.reports import fix_plan
     from pytest_k8sha.reports.labels import plural
@@ -115,11 +115,14 @@ def _write(plan: Plan, out: Path) -> list[Path]:
 
 
 def _dump(plan: Plan, model: ReportModel, paths: Sequence[Path]) -> None:
+    from pytest_k8sha.reports import fix_text
     from pytest_k8sha.reports.json_export import problems_as_json
 
     steps = [
         {
             "problem": step.problem.id,
+            "problems": [problem.id for problem in step.problems],
+            "partial": [problem.id for problem in step.problems if fix_text.unresolved(problem)],
             "title": step.problem.title,
             "cluster": step.target.name,
             "context": step.target.context,

@@ -23,6 +23,14 @@ class Change:
     patch_type: Literal["strategic", "merge", "json"] = "strategic"
     managed_by: str = ""
     """What would revert a direct change to the object, such as ``Helm release shop/api``. Empty if nothing would."""
+    patch_field: str = ""
+    """Where ``managed_by`` takes a Kustomize patch, such as ``spec.patches``. Empty if it takes none."""
+
+    @property
+    def is_workload_patch(self) -> bool:
+        """Whether it patches a Deployment, StatefulSet or DaemonSet."""
+        is_workload = self.api_version == "apps/v1" and self.kind in {"Deployment", "StatefulSet", "DaemonSet"}
+        return is_workload and self.action == "patch" and self.patch_type != "json"
 
 
 @dataclass(frozen=True)

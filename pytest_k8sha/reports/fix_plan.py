@@ -9,16 +9,19 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.combined_fix import by_workload
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports import copies, fix_text
 from pytest_k8sha.reports.screen import wrap
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.fix import Change
+    from pytest_k8sha.core.fix import Change, Fix
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import Problem
 
 SCRIPT = "apply.sh"
+ROLLOUT_TIMEOUT = "10m"
+"""The default progress deadline of a Deployment."""
 
 
 @dataclass(frozen=True)
@@ -48,6 +51,11 @@ class Target:
         """Returns the command for a change, with the options that select this cluster."""
         return fix_text.command(change, kubeconfig=self.kubeconfig, context=self.context)
 
+    def rollout(self, verb: str, change: Change) -> str:
+        """Returns the ``kubectl rollout`` command for the workload of a change."""
+        options, kind = commands.options(kubeconfig=self.kubeconfig, context=self.context), change.kind.lower()
+        return commands.command("kubectl {} -n {} rollout {} {}/{}", options, change.namespace, verb, kind, change.name)
+
 
 def can_be_printed(command: str) -> bool:
     """Returns whether a command is one line that reaches a terminal or a CI log unchanged."""
@@ -56,7 +64,7 @@ def can_be_printed(command: str) -> bool:
 
 @dataclass
 class Step:
-    """The fix of one problem. ``changes`` omits those that an earlier step makes."""
+    """The fix of one problem or of one workload. ``changes`` omits those that an earlier step makes."""
 
     number: int
     problem: Problem
@@ -65,6 +73,8 @@ class Step:
     changes: list[Change]
     warnings: list[str]
     """Why the commands must not be run as they are. A script has them as comments."""
+    problems: Sequence[Problem] = ()
+    """All problems that it fixes. ``problem`` is the first."""
 
 
 @dataclass
@@ -81,17 +91,16 @@ class Plan:
 
 def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> Plan:
     """Returns the plan for problems, in their order. ``context`` replaces the context that the run used."""
-    result = Plan()
+    problems = list(problems)
+    result = Plan(decisions=[problem for problem in problems if problem.fix is None])
     earlier: dict[tuple[str, ...], list[tuple[Change, int]]] = {}
-    for problem in problems:
-        if problem.fix is None:
-            result.decisions.append(problem)
-            continue
+    for fix, members in _combined(problems):
+        problem = members[0]
         target = Target.of(model, problem.cluster)
         target = Target(target.name, context, uid=target.uid) if context else target
-        warnings = fix_text.warnings(problem.fix)
-        step = Step(len(result.steps) + 1, problem, target, problem.fix.summary, [], warnings)
-        for change in problem.fix.changes:
+        warnings = fix_text.warnings(fix)
+        step = Step(len(result.steps) + 1, problem, target, fix.summary, [], warnings, members)
+        for change in fix.changes:
             planned = earlier.get(_key(problem, change), [])
             if any(change == other for other, _ in planned):
                 continue
@@ -102,6 +111,14 @@ def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> 
             earlier.setdefault(_key(problem, change), []).append((change, step.number))
         result.steps.append(step)
     return result
+
+
+def _combined(problems: Sequence[Problem]) -> Iterator[tuple[Fix, list[Problem]]]:
+    """Yields the fixes of each cluster with their problems."""
+    for cluster in dict.fromkeys(problem.cluster for problem in problems):
+        fixed = [(problem, problem.fix) for problem in problems if problem.fix and problem.cluster == cluster]
+        for fix, indexes in by_workload([fix for _, fix in fixed]):
+            yield fix, [fixed[index][0] for index in indexes]
 
 
 def _key(problem: Problem, change: Change) -> tuple[str, ...]:
@@ -122,9 +139,19 @@ def _name(change: Change) -> str:
 
 
 def _description(change: Change) -> str:
+    if change.patch_field:
+        return f"Kustomize patch for {_name(change)}; in {change.managed_by}, add it to {change.patch_field}"
     if change.action == "patch":
         return f"{change.patch_type} patch for {_name(change)}"
     return f"{change.action} {_name(change)}"
+
+
+def _yaml(change: Change) -> str:
+    return fix_text.as_kustomize(change) or fix_text.as_yaml(change)
+
+
+def _titles(step: Step) -> list[str]:
+    return [f"{problem.title} [{problem.id}]" for problem in step.problems or [step.problem]]
 
 
 def comment(text: str) -> list[str]:
@@ -132,28 +159,53 @@ def comment(text: str) -> list[str]:
     return [f"# {line[2:]}" for line in wrap(text, "  ")]
 
 
-def step_lines(step: Step) -> Iterator[str]:
-    """Yields a step as lines of a shell script: everything except the commands to run is a comment."""
-    yield from comment(f"{step.number}. {step.problem.title} [{step.problem.id}]")
-    yield from change_lines(step)
+def step_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
+    """Yields a step as lines of a shell script: everything except the commands to run is a comment. If it ``exits``,
+    a failed rollout ends the shell."""
+    for title in _titles(step):
+        yield from comment(f"{step.number}. {title}")
+    yield from change_lines(step, exits=exits)
 
 
-def change_lines(step: Step) -> Iterator[str]:
+def change_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
     """Like `step_lines`, without the title of the problem."""
     yield from comment(f"On {step.target}: {step.summary}")
+    for problem in step.problems:
+        if remaining := fix_text.unresolved(problem):
+            explain = commands.command("k8sha explain {}", problem.id)
+            rest = f" (and {len(remaining) - 1} more: `{explain}`)" if remaining[1:] else ""
+            yield from comment(
+                f"Partial fix of [{problem.id}]. Still open: {remaining[0].subject}: {remaining[0].seen}{rest}"
+            )
     warnings = list(step.warnings)
-    commands = [step.target.command(change) for change in step.changes]
-    if not all(map(can_be_printed, commands)):
+    lines = [step.target.command(change) for change in step.changes]
+    if not all(map(can_be_printed, lines)):
         warnings.append("a command contains characters that cannot be printed: `k8sha fix --json` has it")
     for warning in warnings:
         yield from comment(f"Warning: {warning}.")
     if not step.changes:
         yield "# An earlier step makes this change."
-    for change, command in zip(step.changes, commands, strict=True):
+    for change, command in zip(step.changes, lines, strict=True):
         yield from comment(_description(change) + (":" if change.body is not None else ""))
-        yield from (printable(f"#   {line}") for line in fix_text.as_yaml(change).splitlines())
+        yield from (printable(f"#   {line}") for line in _yaml(change).splitlines())
         if can_be_printed(command):
             yield f"# {command}" if warnings else command
+    for change in () if warnings else step.changes:
+        if change.is_workload_patch and "template" in change.body.get("spec", {}):
+            wait = f"{step.target.rollout('status', change)} --timeout={ROLLOUT_TIMEOUT}"
+            yield f"{wait} || {_abort(_undo(step, change))}" if exits else wait
+
+
+def _undo(step: Step, change: Change) -> str:
+    stuck = ", and then delete its pod that is not ready" if change.kind == "StatefulSet" else ""
+    return (
+        f"step {step.number}: the rollout of {_name(change)} did not finish, so no later step was run. To restore its "
+        f"pod template, run `{step.target.rollout('undo', change)}`{stuck}. The other changes of this step stay."
+    )
+
+
+def _abort(message: str) -> str:
+    return f"{{ printf '%s\\n' {commands.quote(message)} >&2; exit 1; }}"
 
 
 def decision_lines(problems: Sequence[Problem]) -> Iterator[str]:
@@ -180,11 +232,11 @@ def files(fixes: Plan) -> dict[str, str]:
         changes = [(step, change) for step in steps for change in step.changes if change.body is not None]
         for number, (step, change) in enumerate(changes, 1):
             name = _file_name("-".join([change.namespace, change.kind, change.name]))
-            ending = "patch.yaml" if change.action == "patch" else "yaml"
-            notes = [f"{step.problem.title} [{step.problem.id}]", f"On {target}: {_description(change)}"]
+            ending = "kustomize.yaml" if change.patch_field else "patch.yaml" if change.action == "patch" else "yaml"
+            notes = [*_titles(step), f"On {target}: {_description(change)}"]
             head = [line for note in (*notes, *step.warnings) for line in comment(note)]
             path = f"{folder}/{number:0{max(2, len(str(len(changes))))}}-{name}.{ending}"
-            contents[path] = "\n".join([*head, fix_text.as_yaml(change)])
+            contents[path] = "\n".join([*head, _yaml(change)])
     if fixes.decisions:
         contents["DECISIONS.txt"] = "".join(f"{line[2:]}\n" for line in decision_lines(fixes.decisions))
     return contents
@@ -193,17 +245,17 @@ def files(fixes: Plan) -> dict[str, str]:
 def _script(target: Target, steps: Iterable[Step]) -> Iterator[str]:
     yield "#!/bin/sh"
     yield from comment(
-        f"The fixes for {target}. Read them before you run this script. It stops at the first error. It does not read "
-        "the YAML files next to it, which have the same changes for your repository."
+        f"The fixes for {target}. Read them before you run this script. It waits for each rollout, and stops at the "
+        "first error. It does not read the YAML files next to it, which have the same changes for your repository."
     )
     yield "set -eu"
     if target.uid:
         message = one_line(f"nothing was changed: kubectl is not connected to the cluster {target.name}")
         yield f"uid=$({target.kubectl} get namespace kube-system -o 'jsonpath={{.metadata.uid}}')"
-        yield f'[ "$uid" = {commands.quote(target.uid)} ] || {{ echo {commands.quote(message)} >&2; exit 1; }}'
+        yield f'[ "$uid" = {commands.quote(target.uid)} ] || {_abort(message)}'
     for step in steps:
         yield ""
-        yield from step_lines(step)
+        yield from step_lines(step, exits=True)
 
 
 def _file_name(text: str) -> str:

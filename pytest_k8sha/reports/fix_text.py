@@ -2,17 +2,27 @@
 
 from __future__ import annotations
 
+import copy
 import json
-from typing import TYPE_CHECKING
+import re
+import textwrap
+from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.combined_fix import REPLACE
 from pytest_k8sha.core.safety.redact import MASK
+from pytest_k8sha.reports.problems.cause_table import cause_table
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Change, Fix
+    from pytest_k8sha.reports.findings import Offender
+    from pytest_k8sha.reports.problems import Problem
+
+_SPREAD = "topologySpreadConstraints"
 
 
 def command(change: Change, *, kubeconfig: str = "", context: str = "") -> str:
@@ -46,6 +56,40 @@ def _pipe(data: object, line: str) -> str:
 def as_yaml(change: Change) -> str:
     """Returns the patch or manifest. Empty for a deletion."""
     return "" if change.body is None else yaml.safe_dump(change.body, sort_keys=False)
+
+
+def as_kustomize(change: Change) -> str:
+    """Returns a patch as the ``patches`` of a Kustomization. Empty if the object's manager takes none."""
+    if not change.patch_field:
+        return ""
+    target = {"kind": change.kind, "name": re.escape(change.name).replace("\\-", "-")}
+    if change.namespace:  # Kustomize treats a manifest without a namespace as one in `default`
+        target["namespace"] = f"{change.namespace}|default"
+    entry = yaml.safe_dump([{"target": target}])
+    bodies = (textwrap.indent(yaml.safe_dump(body, sort_keys=False), "    ") for body in _kustomize_bodies(change))
+    return "patches:\n" + "".join(f"{entry}  patch: |\n{body}" for body in bodies)
+
+
+def _kustomize_bodies(change: Change) -> list[Any]:
+    """A JSON patch sets the spread constraints, because Kustomize mishandles `REPLACE` if a manifest has none."""
+    if change.patch_type == "json":
+        return [change.body]
+    body = {"apiVersion": change.api_version, "kind": change.kind, "metadata": {}, **copy.deepcopy(change.body)}
+    body["metadata"]["name"] = change.name
+    pod = value_at(body, "spec.template.spec") or {}
+    if _SPREAD not in pod or not (change.patch_type == "merge" or REPLACE in pod[_SPREAD]):
+        return [body]
+    constraints = [item for item in pod.pop(_SPREAD) if item != REPLACE]
+    return [body, [{"op": "add", "path": f"/spec/template/spec/{_SPREAD}", "value": constraints}]]
+
+
+def unresolved(problem: Problem) -> list[Offender]:
+    """Returns the findings that remain after the fix of a problem, which is then partial. A finding of another check
+    shows the same cause, and goes away with it, unless the cause has independent parts."""
+    checks = {finding.check for finding in problem.findings if finding.fix}
+    cause = cause_table().causes.get(problem.cause)
+    remaining = (finding for finding in problem.findings if problem.fix and not (finding.fix or finding.accepted))
+    return [finding for finding in remaining if finding.check in checks or (cause and cause.parts)]
 
 
 def warnings(fix: Fix) -> list[str]:

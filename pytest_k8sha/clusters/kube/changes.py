@@ -47,6 +47,8 @@ class DeploymentTool:
     """Whether it does so if the API server rejects the update as invalid. It gets the manifest and the live object."""
     package_format: PackageFormat | None = None
     """Lets `Cluster.apply` and the linter render its packages."""
+    patch_field: Callable[[Mapping[str, Any]], str] = lambda _: ""
+    """Where the source of an object takes a Kustomize patch; empty if it takes none."""
 
 
 DEPLOYMENT_TOOLS: ExtensionPoint[DeploymentTool] = ExtensionPoint("DeploymentTool", DeploymentTool)
@@ -57,10 +59,15 @@ def managed_by(obj: Mapping[str, Any]) -> str:
 
     The object's controller comes first: operators copy the labels of their resource to the objects that they generate.
     """
+    return _manager(obj)[0]
+
+
+def _manager(obj: Mapping[str, Any]) -> tuple[str, str]:
+    """Returns `Change.managed_by` and `Change.patch_field`."""
     if owner := controller(obj):
-        return f"The controller of {owner.get('kind')} {owner.get('name')}"
+        return f"The controller of {owner.get('kind')} {owner.get('name')}", ""
     tools = sorted(DEPLOYMENT_TOOLS, key=lambda tool: not tool.reconciles)
-    return next(filter(None, (tool.source_of(obj) for tool in tools)), "")
+    return next(((source, tool.patch_field(obj)) for tool in tools if (source := tool.source_of(obj))), ("", ""))
 
 
 def patch(obj: Mapping[str, Any], body: Any, patch_type: Literal["strategic", "merge", "json"] = "strategic") -> Change:
@@ -69,7 +76,7 @@ def patch(obj: Mapping[str, Any], body: Any, patch_type: Literal["strategic", "m
     Custom resources do not support strategic merge patches. A JSON patch that addresses a list item by its index must
     begin with a ``test`` operation, because the list may have changed by the time that the patch is applied.
     """
-    return Change("patch", *_identity(obj), body=body, patch_type=patch_type, managed_by=managed_by(obj))
+    return Change("patch", *_identity(obj), body, patch_type, *_manager(obj))
 
 
 def create(manifest: Mapping[str, Any], like: Mapping[str, Any] | None = None) -> Change:

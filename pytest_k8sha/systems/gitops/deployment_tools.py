@@ -51,6 +51,12 @@ def _flux_source(obj: Mapping[str, Any]) -> str:
     return ""
 
 
+def _flux_patch_field(obj: Mapping[str, Any]) -> str:
+    return (
+        "spec.postRenderers[].kustomize.patches" if "helm.toolkit.fluxcd.io/name" in labels_of(obj) else "spec.patches"
+    )
+
+
 def _flux_keeps(obj: Mapping[str, Any]) -> bool:
     metadata = labels_of(obj) | annotations_of(obj)
     if "helm.toolkit.fluxcd.io/name" in metadata:  # the CRDs in a chart's crds/ are not part of its release
@@ -77,6 +83,13 @@ DEPLOYMENT_TOOLS = [
         is_hook=lambda obj: "argocd.argoproj.io/hook" in annotations_of(obj),
         always_recreates=_argo_replaces,
         recreates_if_invalid=_argo_forces,
+        patch_field=lambda _: "spec.source.kustomize.patches, if the source has a kustomization.yaml",
     ),
-    DeploymentTool(_flux_source, reconciles=True, keeps=_flux_keeps, recreates_if_invalid=_flux_forces),
+    DeploymentTool(
+        _flux_source,
+        reconciles=True,
+        keeps=_flux_keeps,
+        recreates_if_invalid=_flux_forces,
+        patch_field=_flux_patch_field,
+    ),
 ]

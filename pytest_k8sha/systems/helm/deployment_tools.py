@@ -21,5 +21,6 @@ DEPLOYMENT_TOOLS = [
         keeps=lambda obj: annotations_of(obj).get("helm.sh/resource-policy") == "keep",
         is_hook=lambda obj: "helm.sh/hook" in annotations_of(obj),
         package_format=PackageFormat(charts.is_chart, charts.render),
+        patch_field=lambda _: "the kustomization.yaml of a post-renderer, if the chart has no values for these fields",
     )
 ]

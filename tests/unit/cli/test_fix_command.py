@@ -1,0 +1,170 @@
+"""`k8sha fix` patches each workload once, waits for its rollout, and writes patches that deployment tools accept."""
+
+from __future__ import annotations
+
+import copy
+import json
+import os
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.combined_fix import by_workload
+from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.reports.fix_text import as_kustomize
+from tests.unit.cli.test_problem_commands import failure, finding, k8sha, write
+from tests.unit.clusters.kube.test_changes import HELM, KUSTOMIZATION, RELEASE, TRACKING
+
+Object = dict[str, Any]
+KUBECTL = """#!/bin/sh
+case "$*" in *kube-system*) printf uid-east; exit ;; esac
+printf '%s\\n' "$*" >> calls
+case "$*" in *"rollout status deployment/$STUCK "*) exit 1 ;; esac
+"""
+ZONES = {"topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
+NODES = {"topologyKey": "node", "maxSkew": 2, "whenUnsatisfiable": "ScheduleAnyway"}
+HOOK = {"preStop": {"sleep": {"seconds": 10}}}
+SCALE = {"spec": {"replicas": 3, "template": {"spec": {"topologySpreadConstraints": [ZONES]}}}}
+SLEEP = {"spec": {"template": {"spec": {"containers": [{"name": "main", "lifecycle": HOOK}]}}}}
+needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+
+
+def deployment(name: str = "api", **metadata: Any) -> Object:
+    spec = {"replicas": 1, "template": {"spec": {"containers": [{"name": "main", "image": "api:1"}]}}}
+    metadata = {"name": name, "namespace": "shop", **metadata}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
+
+
+def fixes_of(obj: Object) -> list[Fix]:
+    return [
+        Fix("Scale it; this starts a rollout.", (changes.patch(obj, SCALE, "merge"),)),
+        Fix("Let it wait; this starts a rollout.", (changes.patch(obj, SLEEP),)),
+    ]
+
+
+def combined(obj: Object) -> Change:
+    [(fix, _)] = by_workload(fixes_of(obj))
+    [change] = fix.changes
+    return change
+
+
+def fixed(obj: Object) -> Object:
+    result = copy.deepcopy(obj)
+    pod = {"containers": [{"name": "main", "image": "api:1", "lifecycle": HOOK}], "topologySpreadConstraints": [ZONES]}
+    result["spec"] = {"replicas": 3, "template": {"spec": pod}}
+    return result
+
+
+def kubectl(*arguments: str) -> list[Object]:
+    environment = {**os.environ, "KUBECONFIG": os.devnull}
+    return list(yaml.safe_load_all(processes.run(["kubectl", *arguments], env=environment, timeout=120).stdout))
+
+
+def record(*objects: Object) -> None:
+    results = []
+    for index, check in enumerate(("APP-REP-001", "APP-END-001")):
+        findings = [finding(f"Deployment shop/{o['metadata']['name']}", "wrong", fixes_of(o)[index]) for o in objects]
+        results.append(failure(check, *findings))
+    write(*results)
+
+
+@pytest.fixture(autouse=True)
+def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize("stuck", ["", "api"])
+def test_the_script_patches_each_workload_once_and_stops_at_a_stuck_rollout(stuck: str) -> None:
+    record(deployment("api"), deployment("web"))
+    k8sha("fix", "--out=fixes")
+    Path("kubectl").write_text(KUBECTL)
+    Path("kubectl").chmod(0o755)
+    environment = {"PATH": f"{Path.cwd()}:{os.environ['PATH']}", "STUCK": stuck}
+    done = processes.run(["sh", "fixes/east/apply.sh"], env=environment, timeout=60, check=False)
+    calls = [" ".join(call.split()[3:6]) for call in Path("calls").read_text().splitlines()]
+    expected = [c for n in ("api", "web") for c in (f"patch deployment.v1.apps {n}", f"rollout status deployment/{n}")]
+    assert (done.code, calls) == ((1, expected[:2]) if stuck else (0, expected))
+    assert ("kubectl --context=prod-east -n shop rollout undo deployment/api" in done.stderr) is bool(stuck)
+
+
+def test_conflicting_fixes_stay_separate() -> None:
+    other = Fix("Scale it more.", (changes.patch(deployment(), {"spec": {"replicas": 5}}),))
+    assert [indexes for _, indexes in by_workload([other, *fixes_of(deployment())])] == [[0, 2], [1]]
+
+
+def test_a_fix_that_leaves_a_finding_is_partial() -> None:
+    subjects = [finding("Deployment shop/api container a", "wrong", fixes_of(deployment())[1])]
+    write(failure("APP-END-001", *subjects))
+    assert json.loads(k8sha("fix", "--json"))["fixes"][0]["partial"] == []
+    write(failure("APP-END-001", *subjects, finding("Deployment shop/api container b", "wrong", seen="b stays")))
+    [step] = json.loads(k8sha("fix", "--json"))["fixes"]
+    assert step["partial"] == step["problems"]
+    assert "b stays" in k8sha("fix")
+
+
+@pytest.mark.parametrize(
+    ("metadata", "field"),
+    [
+        ({"annotations": HELM}, "post-renderer"),
+        ({"annotations": HELM, "labels": RELEASE}, "spec.postRenderers[].kustomize.patches"),
+        ({"labels": KUSTOMIZATION}, "spec.patches"),
+        ({"annotations": {TRACKING: "store:apps/Deployment:shop/api"}}, "spec.source.kustomize.patches"),
+    ],
+)
+def test_a_managed_workload_gets_a_kustomize_patch_and_no_command(metadata: Object, field: str) -> None:
+    record(deployment(**metadata))
+    k8sha("fix", "--out=fixes")
+    [patch] = Path("fixes/east").glob("*.kustomize.yaml")
+    assert field in patch.read_text()
+    assert {entry["target"]["name"] for entry in yaml.safe_load(patch.read_text())["patches"]} == {"api"}
+    assert not [line for line in k8sha("fix").splitlines() if line and not line.startswith("#")]
+
+
+@needs_kubectl
+@pytest.mark.parametrize("constraints", [[], [NODES, ZONES | {"whenUnsatisfiable": "ScheduleAnyway"}]])
+def test_kubectl_and_kustomize_apply_the_combined_patch(constraints: list[Object]) -> None:
+    """The constraints are replaced, and the containers merged. Kustomize finds a manifest without a namespace, and
+    leaves a namesake in another namespace alone."""
+    obj, namesake = deployment(annotations=HELM), deployment(namespace="other")
+    if constraints:
+        obj["spec"]["template"]["spec"]["topologySpreadConstraints"] = constraints
+    change = combined(obj)
+    Path("objects.yaml").write_text(yaml.safe_dump(obj))
+    assert kubectl("patch", "--local", "-f", "objects.yaml", "-o", "yaml", "-p", json.dumps(change.body)) == [
+        fixed(obj)
+    ]
+    Path("kustomization.yaml").write_text(f"resources: [objects.yaml]\n{as_kustomize(change)}")
+    for source in (obj, obj | {"metadata": {"name": "api"}}):
+        Path("objects.yaml").write_text(yaml.safe_dump_all([source, namesake]))
+        built = kubectl("kustomize", ".")
+        assert (fixed(source) in built, namesake in built) == (True, True), built
+
+
+@needs_kubectl
+def test_kustomize_takes_a_patch_of_only_the_constraints() -> None:
+    obj, template = deployment(annotations=HELM), {"spec": {"topologySpreadConstraints": [ZONES]}}
+    Path("objects.yaml").write_text(yaml.safe_dump(obj))
+    patches = as_kustomize(changes.patch(obj, {"spec": {"template": template}}, "merge"))
+    Path("kustomization.yaml").write_text(f"resources: [objects.yaml]\n{patches}")
+    obj["spec"]["template"]["spec"] |= template["spec"]
+    assert kubectl("kustomize", ".") == [obj]
+
+
+@needs_kubectl
+@pytest.mark.parametrize("patch_type", ["merge", "json"])
+def test_kustomize_removes_a_field(patch_type: Any) -> None:
+    metadata = {"name": "api.v1", "namespace": "shop", "annotations": HELM}
+    budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata}
+    body = {
+        "merge": {"spec": {"minAvailable": None, "maxUnavailable": 1}},
+        "json": [{"op": "replace", "path": "/spec", "value": {"maxUnavailable": 1}}],
+    }[patch_type]
+    Path("objects.yaml").write_text(yaml.safe_dump(budget | {"spec": {"minAvailable": 2}}))
+    patches = as_kustomize(changes.patch(budget, body, patch_type))
+    Path("kustomization.yaml").write_text(f"resources: [objects.yaml]\n{patches}")
+    assert kubectl("kustomize", ".") == [budget | {"spec": {"maxUnavailable": 1}}]
