@@ -164,7 +164,7 @@ class Tracker:
             for case in self.open.values()
             if tonight.evaluation.identities.get(case.cluster) == case.uid
             for id_, finding in case.findings.items()
-            if (case.uid, id_) not in tonight.findings
+            if (case.uid, id_) not in tonight.findings or finding.offender.targets  # a part of it can split off
         }
         if not old:
             return
@@ -180,7 +180,8 @@ class Tracker:
         for new_id, old_id in pairs:
             case, finding = old[old_id]
             offender, problem = tonight.findings[case.uid, new_id]
-            case.findings.pop(old_id, None)
+            if (case.uid, old_id) not in tonight.findings:
+                case.findings.pop(old_id, None)
             successor = self.open.get(key := (case.uid, problem.id))
             if successor is None or case.changes[0][0] < successor.changes[0][0]:
                 # The earlier nights then count tonight's problems: another grouping must not look like progress.

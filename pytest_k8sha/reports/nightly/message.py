@@ -36,9 +36,9 @@ def notification(outcome: Outcome, link: str = "") -> Notification:
 def team_notification(outcome: Outcome, team: str, link: str = "") -> Notification:
     """Returns a notification that has only the new problems of one team."""
     new_problems = outcome.new_problems(team)
-    new_ids = {offender.id for _, offender in outcome.new if offender.team == team}
+    new_ids = {offender.id for _, offender in outcome.new_of(team)}
     findings = [(o.cluster, o) for problem in new_problems for o in problem.findings if o.id in new_ids]
-    clusters = listed(sorted({cluster for cluster, offender in outcome.new if offender.team == team}), SHOWN)
+    clusters = listed(sorted({cluster for cluster, offender in outcome.new_of(team)}), SHOWN)
     text = [
         *_todo(outcome, new_problems, SHOWN, team),
         _totals(outcome, team),
@@ -172,7 +172,7 @@ def _known_causes(outcome: Outcome) -> list[str]:
 def _todo(outcome: Outcome, new_problems: list[Problem], limit: int | None, team: str = "") -> list[str]:
     items = todo_list(new_problems)
     entries = enumerate(items[:limit], 1)
-    new_ids = {offender.id for _, offender in outcome.new}
+    new_ids = {offender.id for _, offender in outcome.new_of(team)}
     texts = [f"{number}. " + "\n".join(_entry(outcome, item, new_ids, limit, team)) for number, item in entries]
     rest = sum(len(item.problems) for item in items[len(texts) :])
     return texts + ([f"and {plural(rest, 'further problem')} in the report"] if rest else [])

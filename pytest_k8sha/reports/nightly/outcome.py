@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING
 from pytest_k8sha import reports
 from pytest_k8sha.core import temporary
 from pytest_k8sha.core.model import PLATFORM
-from pytest_k8sha.reports import exports, threshold
+from pytest_k8sha.reports import exports, exposure, threshold
 from pytest_k8sha.reports.exceptions import Exceptions, Rule, apply
+from pytest_k8sha.reports.findings import Offender, offenders
 from pytest_k8sha.reports.model import ReportModel, Selection, severity_rank
 from pytest_k8sha.reports.nightly.baseline import Baseline, Changes, changes
 from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.reports.teams import narrow, select, team_names
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.nightly.night import Night
 
 
@@ -84,9 +84,19 @@ class Outcome:
             self._team_reports[team] = model, applied
         return self._team_reports[team]
 
+    def new_of(self, team: str = "") -> list[tuple[str, Offender]]:
+        """Returns all new findings, or those of a team. These include its Secrets that a new finding exposes."""
+        new = [(cluster, offender) for cluster, offender in self.new if not team or offender.team == team]
+        access = [offender for _, offender in self.new if offender.check == exposure.CHECK and offender.team != team]
+        for own in offenders(self.of_team(team)[0]) if team and access else ():
+            exposed = (other.cluster == own.cluster and exposure.exposes(other, own.namespace) for other in access)
+            if own.code == exposure.CODE and not own.accepted and any(exposed):
+                new.append((own.cluster, own))
+        return new
+
     def new_problems(self, team: str = "") -> list[Problem]:
         """Returns the problems that have a new finding, most urgent first: those of one team, or all."""
-        ids = {offender.id for _, offender in self.new if not team or offender.team == team}
+        ids = {offender.id for _, offender in self.new_of(team)}
         candidates = problems(self.of_team(team)[0] if team else self.model)
         return [problem for problem in candidates if any(finding.id in ids for finding in problem.findings)]
 

@@ -49,7 +49,7 @@ def notify(outcome: Outcome, team: str, entry: TeamReceivers, link: str) -> list
     if team not in outcome.teams and not outcome.problems:  # a cluster that was not checked may have the team
         errors.append(str(UsageError("unknown team", value=team, allowed=outcome.teams)))
     failures = [Delivery("its receiver", error) for error in errors]
-    if not any(offender.team == team for _, offender in outcome.new):
+    if not outcome.new_of(team):
         return failures
     notification = message.team_notification(outcome, team, link.replace("{team}", team_folder(team)))
     return [*failures, *send(entry.receivers, notification)]

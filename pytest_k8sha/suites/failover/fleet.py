@@ -251,14 +251,17 @@ def addressed(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, "load balancers"):
         if not status.balancers:
             judge.skip(_subject(status), "it has no load balancer")
-            continue
-        summary = f"no address: {', '.join(status.addressless)}"
-        judge.that(
-            not status.addressless,
-            _subject(status),
-            seen=summary if status.addressless else f"{status.balancers} have an address",
-            code=cause_code("load-balancer-pending", status.addressless),
-        )
+        elif not status.addressless:
+            judge.ok(_subject(status), f"{status.balancers} have an address")
+        for path in status.addressless:
+            namespace, _, name = path.partition("/")
+            judge.bad(
+                f"Service {path} on {_subject(status)}",
+                seen="its load balancer has no address",
+                about=ObjectRef("Service", name, namespace, "v1"),
+                name=str(_subject(status)),
+                code=f"load-balancer-pending:{path}",
+            )
 
 
 @_check(

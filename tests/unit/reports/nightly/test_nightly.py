@@ -25,6 +25,7 @@ from pytest_k8sha.disaster_recovery.failover.http_server import Request, Respons
 from pytest_k8sha.reports import exports, junit
 from pytest_k8sha.reports.nightly import metrics
 from tests.beside import served
+from tests.unit.reports.test_exposure import OWNERS, lab_may, owned_by_lab
 from tests.unit.reports.test_findings import NEW, NO_BUDGET, WEB, failed
 from tests.unit.reports.test_model import result
 from tests.webhook import Webhook, webhook
@@ -311,3 +312,15 @@ def test_each_night_updates_the_history_page(site: Site) -> None:
     page.mkdir()
     done = site.night(failed(WEB))
     assert (done.exit_code, "history.html was not updated" in done.stderr) == (0, True)
+
+
+def test_a_team_is_notified_once_that_another_can_read_its_secrets(site: Site) -> None:
+    site.facts = {"teams": OWNERS}
+    data = result("failed", "TEN-ACC-001", findings=owned_by_lab(lab_may()), suite="tenancy", unfinished="")
+    with webhook() as shop:
+        for code in (1, 0):
+            assert site.night(data, "--team-pages", f"--notify-team=shop={shop.url}").exit_code == code
+    (body,) = shop.bodies
+    for text in (json.dumps(body), (NIGHTS / "n2" / "teams" / "shop" / "index.html").read_text()):
+        assert ("secrets-exposed" in text, "ann-of-lab" in text) == (True, False)
+    assert "secrets-exposed" not in json.dumps(site.hook.bodies)

@@ -248,3 +248,11 @@ def states_in_history(store, *runs):
         path = night(store, day, [result("TEN-NET-015", *findings, suite="tenancy")])
         tracker.add(f"n{day}", START + timedelta(days=day), load([path]))
     return {(case.state, case.new) for case in tracker.open.values()}
+
+
+def test_a_rule_for_a_pod_that_was_not_isolated_is_neither_new_nor_worse(tmp_path):
+    """The finding about the other pod keeps its id, and a second one splits off."""
+    web = {"podSelector": {"matchLabels": {"app": "web"}}, "ingress": [{"ports": PORTS[1]}]}
+    before, now = network([])[0], network([web])[0]
+    assert reported(before, now) == ([], [])
+    assert states_in_history(tmp_path, before, now) == {("open", False)}

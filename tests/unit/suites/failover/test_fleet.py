@@ -13,7 +13,11 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
 from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
+from pytest_k8sha.reports.findings import match, offenders
+from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.suites.failover import fleet, fleet_versions
+from tests.unit.reports.test_model import result
+from tests.unit.reports.test_teams import model_of
 
 ALL: list[Callable[[Judge, Overview], None]] = [
     fleet.quick,
@@ -151,3 +155,22 @@ def test_what_is_known_to_be_wrong_is_not_open(
     """The rest of that part may not be read, which excuses nothing."""
     assert verdict(judged, sight("east"), sight("west", unread={part: "403"}, **values)) is Verdict.FAILED
     assert verdict(judged, sight("east"), sight("west", unread={part: "403"})) is Verdict.INCONCLUSIVE
+
+
+def test_each_service_without_an_address_is_a_problem_of_its_team() -> None:
+    """An earlier finding that listed both Services covers each."""
+    judge = Judge()
+    fleet.addressed(judge, Overview([sight("east", balancers=3, addressless=("lake/api", "pay/web"))]))
+    findings = [finding.as_dict() for finding in judge.findings]
+    model = model_of(result("failed", "FLT-LBS-001", findings=findings))
+    assert [(p.object, p.team) for p in problems(model)] == [
+        ("Service lake/api", "analysts"),
+        ("Service pay/web", "payments"),
+    ]
+    both = {
+        "subject": "cluster east",
+        "verdict": "failed",
+        "seen": "",
+        "code": "load-balancer-pending:lake/api,pay/web",
+    }
+    assert len(match(offenders(model), offenders(model_of(result("failed", "FLT-LBS-001", findings=[both]))))) == 2
