@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import math
 import re
-from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import is_terminated, name_of, value_at
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import node_affinity
@@ -17,11 +17,13 @@ from pytest_k8sha.rules.workloads.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.results import listed
-from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, terms_of
-from pytest_k8sha.rules.workloads.topology import PLACES, Tie, Topology, Volume
+from pytest_k8sha.rules.workloads.scheduling import Obstacle, Scheduling
+from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, REQUIRED, Term, terms_of
+from pytest_k8sha.rules.workloads.taints import tolerates
+from pytest_k8sha.rules.workloads.topology import PLACES, Topology, Volume
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
@@ -29,6 +31,8 @@ if TYPE_CHECKING:
 
 RULE = "a required spread constraint leaves room for the replacement of a lost replica"
 ONE_REPLICA = "one replica cannot be spread (see AVL-WRK-001)"
+REHEARSE = "`k8sha whatif` asks the real scheduler"
+UNREACHABLE = [{"key": "node.kubernetes.io/unreachable", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
 
 MISSPELT_KEY = re.compile(
     r"(?:topology\.|node\.)?(?:kubernetes|k8s)\.io/(?:(?P<host>host(?:-?name)?|node)|zones?)", re.IGNORECASE
@@ -48,6 +52,7 @@ def replaceable(inventory: Inventory) -> Iterator[Finding]:
     zone as empty, so every other zone accepts at most ``maxSkew`` replicas. The same happens when fewer than
     ``minDomains`` zones remain. Required anti-affinity needs one more domain than there are replicas. A pod with a
     zonal or local volume is never rescheduled elsewhere, which is a failure only if no other replica runs elsewhere.
+    Terms that each leave room are then evaluated together.
     """
     topology = Topology(inventory)
     for workload in inventory.scalable:
@@ -72,7 +77,7 @@ def replaceable(inventory: Inventory) -> Iterator[Finding]:
         Cause(
             "no-room-for-replacement",
             "loss",
-            "{object} {has|have} a spread constraint that leaves no room to replace a lost replica",
+            "{object} {has|have} scheduling constraints that leave no room to replace a lost replica",
         )
     ],
     on_copy="configuration",
@@ -90,8 +95,6 @@ class _Replacement:
         self._ties = cache(partial(topology.ties, workload))
         self._notes: dict[str, None] = {}
         """The assumptions of a passing result, in order and without duplicates."""
-        self._is_node_bound = False
-        """Whether a volume keeps a replica on its node."""
 
     def results(self) -> list[Finding]:
         workload, volumes = self._workload, self._topology.volumes(self._workload)
@@ -99,11 +102,12 @@ class _Replacement:
         if volumes is None:
             reason = "listing PersistentVolumeClaims or PersistentVolumes is forbidden, so its volumes were not checked"
             results.append(Finding.inconclusive(workload, reason))
-        if self._is_node_bound or any(result.is_failed or result.is_inconclusive for result in results):
+        if self._topology.nodes and not any(result.is_failed or result.is_inconclusive for result in results):
+            results += filter(None, self._together())
+        if any(r.is_failed or r.is_inconclusive or r.subject == self._subject(HOST) for r in results):
             return results
-        where = "on another node that can mount its volume" if volumes else "elsewhere"
-        observation = "; ".join([f"a lost replica can be placed {where}", *self._notes])
-        return [Finding.passed(workload, observation), *results]
+        observation = "its constraints leave a node for a lost replica (free resources are not evaluated)"
+        return [Finding.passed(workload, "; ".join([observation, *self._notes])), *results]
 
     def _term(self, term: Term) -> Finding | None:
         misspelt = term.key not in PLACES and MISSPELT_KEY.fullmatch(term.key)
@@ -111,9 +115,8 @@ class _Replacement:
             return self._unknown_key(term) if term.is_constraint else None  # such anti-affinity has no effect
         if not term.selects_self:
             return None
-        ties = self._ties(term.key)
-        if ties and len(ties) >= len(self._inventory.pods_of(self._workload)):
-            return self._skewed_volumes(term, ties.values()) if term.is_constraint else None
+        if len(self._ties(term.key)) >= max(1, len(self._inventory.pods_of(self._workload))):
+            return None  # the volumes decide
         return self._constraint(term) if term.is_constraint else self._anti_affinity(term)
 
     def _unknown_key(self, term: Term) -> Finding | None:
@@ -127,7 +130,7 @@ class _Replacement:
 
     def _constraint(self, term: Term) -> Finding | None:
         key, skew, least, replicas = term.key, term.max_skew, term.min_domains, self._replicas
-        domain, honors = PLACES.get(key, key), term.obj.get("nodeTaintsPolicy") == "Honor"
+        domain, honors = PLACES.get(key, key), term.honors
         excluded = term.obj.get("nodeAffinityPolicy") == "Ignore" and (
             self._topology.domains([{}], key, taints=False) - self._topology.domains([self._spec], key, taints=False)
         )
@@ -187,30 +190,13 @@ class _Replacement:
         selectors = " and ".join(f"{name} {text}" for name, text in node_affinity.describe(self._spec).items())
         return f"add {PLACES.get(key, key)}s" + (f" that match {selectors}" if selectors else "")
 
-    def _skewed_volumes(self, term: Term, ties: Collection[Tie]) -> Finding | None:
-        """A pod returns to the domain of its volume only if the constraint allows one more pod there."""
-        by_domain, counts = {tie.domain: tie for tie in ties}, Counter(tie.domain for tie in ties)
-        domains = self._topology.domains([self._spec], term.key, taints=term.obj.get("nodeTaintsPolicy") == "Honor")
-        fewest = min((counts[name] for name in domains), default=0) if len(domains) >= term.min_domains else 0
-        [(fullest, most)] = counts.most_common(1)
-        if not domains or most - fewest <= term.max_skew:
-            return None
-        domain = PLACES.get(term.key, term.key)
-        return self._failure(
-            term.key,
-            "volumes-exceed-max-skew",
-            f"{most} of its volumes are in {domain} {fullest} and {fewest} in another, but maxSkew is {term.max_skew}, "
-            f"so a recreated pod stays Pending: {by_domain[fullest]}",
-            f"raise {term.field}.maxSkew to {most - fewest} until a replica has a new volume in the other {domain}",
-            f"{term.field}.maxSkew",
-        )
-
     def _volumes(self, volumes: list[Volume]) -> Iterator[Finding]:
-        if not volumes:
-            return
         topology, workload = self._topology, self._workload
         for volume in volumes if topology.nodes else ():
-            if self._nodes_for(volume):
+            if any(
+                topology.matching(volume.affinity, taints=False) & topology.matching(s)
+                for s in topology.specs(workload)
+            ):
                 continue
             affinity = node_affinity.describe(volume.affinity)["affinity.nodeAffinity"]
             failure = self._failure(
@@ -221,7 +207,7 @@ class _Replacement:
                 f"add a node with {affinity} that accepts the pod, or restore the data into a new volume",
                 f"{POD}.volumes",
             )
-            if result := self._unless_added(failure, HOST, 1, volume):
+            if result := self._unless_added(failure, HOST, 1, volume.pod):
                 yield result
                 return
         for key, domain in PLACES.items():
@@ -232,40 +218,52 @@ class _Replacement:
                 observation = f"the loss of {domain} {ties[0].domain} stops all replicas, and none can move: {names}"
                 yield self._failure(key, "volumes-in-one-domain", observation, cause.remedy, cause.field)
             elif ties:
-                reason = f"{names}; such a replica is not replaced while its {domain} is down"
-                self._is_node_bound |= key == HOST
-                yield Finding.skipped(f"{workload} over {domain}s", reason, about=workload)
-            elif key == HOST and (alone := [volume for volume in volumes if not self._has_spare_node(volume)]):
-                reason = (
-                    f"no other node that accepts {alone[0].pod} can mount PersistentVolume {alone[0].name}; it is not "
-                    "replaced while its node is down"
-                )
-                self._is_node_bound = True
-                yield Finding.skipped(f"{workload} over nodes", reason, about=workload)
+                yield self._skipped(key, f"{names}; such a replica is not replaced while its {domain} is down")
 
-    def _nodes_for(self, volume: Volume) -> frozenset[str]:
-        mounting = self._topology.matching(volume.affinity, taints=False)
-        return mounting & frozenset[str]().union(*map(self._topology.matching, self._topology.specs(self._workload)))
+    def _together(self) -> Iterator[Finding | None]:
+        """The worst obstacle for a node and for a zone, with all terms, node selectors, taints and volumes at once."""
+        topology, workload = self._topology, self._workload
+        lasting = [t for t in self._spec.get("tolerations") or () if t.get("tolerationSeconds") is None]
+        if any(tolerates(toleration, taint) for toleration in lasting for taint in UNREACHABLE):
+            yield self._skipped(HOST, "its pods tolerate an unreachable node, so a lost replica may stay on it")
+        others = [name_of(pod) for pod in topology.other_pods(workload)]
+        if others or value_at(workload.pod, f"affinity.podAffinity.{REQUIRED}"):
+            cause = f"other pods, such as {others[0]}" if others else "its required pod affinity"
+            yield Finding.inconclusive(workload, f"the node of a replacement also depends on {cause}; {REHEARSE}")
+            return
+        pods = [pod for pod in self._inventory.pods_of(workload) if not is_terminated(pod)]
+        obstacles = Scheduling(topology, workload, pods, workload.replicas).obstacles()
+        obstacles = [o for o in obstacles if o.terms or not (o.certain and self._ties(o.key))]  # those are named
+        for found in filter(None, ([o for o in obstacles if o.key == key] for key in PLACES)):
+            yield self._blocked(max(found, key=lambda o: (bool(o.terms), o.certain)))
 
-    def _has_spare_node(self, volume: Volume) -> bool:
-        nodes = self._nodes_for(volume)
-        if any(term.selects_self and term.key == HOST and not term.is_constraint for term in self._terms):
-            spare = len(nodes - {pod["spec"].get("nodeName") for pod in self._inventory.pods_of(self._workload)})
+    def _blocked(self, obstacle: Obstacle) -> Finding | None:
+        key, event, certain, terms, pod, pending = obstacle
+        rules = " and ".join(f"{term.description} over {PLACES.get(term.key, term.key)}s" for term in terms)
+        cause = "no other node accepts it" if certain else "there are too many possible placements to evaluate"
+        cause = f"no remaining node satisfies {rules}" if rules else cause
+        seen = f"{event}, a replica {'stays' if certain else 'may stay'} Pending: {cause}"
+        constraint = min((t for t in terms if t.is_constraint), key=lambda term: term.key != HOST, default=None)
+        tie = self._ties(HOST).get(pod) or self._ties(ZONE).get(pod)
+        if not certain:
+            result = Finding.inconclusive(self._subject(key), f"{seen}; {REHEARSE}", about=self._workload)
+        elif constraint:
+            code, field = "volumes-exceed-max-skew" if tie else "constraints-conflict", constraint.field
+            remedy = f"set {field}.whenUnsatisfiable: ScheduleAnyway, so that it is only a preference"
+            result = self._failure(constraint.key, code, f"{seen}; {tie}" if tie else seen, remedy, field)
+        elif terms and not tie:
+            result = self._failure(key, "no-spare-node", seen, self._more_domains(terms[0].key), terms[0].field)
         else:
-            spare = len(nodes) - 1
-        return spare > 0 or self._topology.autoscalers.growth(self._spec_with(volume), HOST, nodes, 1).domains > 0
+            result = self._skipped(key, seen)
+        lacking = HOST if any(term.key == HOST for term in terms) else terms[0].key if terms else key
+        return self._unless_added(result, lacking, pending if lacking == HOST else 1, pod)
 
-    def _spec_with(self, volume: Volume | None) -> Object:
-        """The pod spec, restricted to the zone or node of a volume."""
-        for key in PLACES:
-            if volume and (tie := self._ties(key).get(volume.pod)):
-                return {**self._spec, "nodeSelector": {**(self._spec.get("nodeSelector") or {}), key: tie.domain}}
-        return self._spec
-
-    def _unless_added(self, failure: Finding, key: str, needed: int, volume: Volume | None = None) -> Finding | None:
-        """None if an autoscaler would add the ``needed`` domains, and an inconclusive result if that is unknown."""
-        existing = self._inventory.room(self._workload, key)
-        growth = self._topology.autoscalers.growth(self._spec_with(volume), key, existing, needed)
+    def _unless_added(self, failure: Finding, key: str, needed: int, pod: str = "") -> Finding | None:
+        """None if an autoscaler would add the ``needed`` domains where the volumes of ``pod`` are, and an inconclusive
+        result if that is unknown."""
+        places = {name: tie.domain for name in PLACES if (tie := self._ties(name).get(pod))}
+        spec = {**self._spec, "nodeSelector": (self._spec.get("nodeSelector") or {}) | places}
+        growth = self._topology.autoscalers.growth(spec, key, self._inventory.room(self._workload, key), needed)
         if growth.domains >= needed:
             self._notes[growth.reason] = None
             return None
@@ -276,15 +274,20 @@ class _Replacement:
             return Finding.inconclusive(failure.subject, observation, name=failure.name, about=self._workload)
         return replace(failure, seen=observation, cause=failure.seen)
 
+    def _subject(self, key: str) -> str:
+        return f"{self._workload} over {PLACES.get(key, key)}s"
+
+    def _skipped(self, key: str, reason: str) -> Finding:
+        return Finding.skipped(self._subject(key), reason, about=self._workload)
+
     def _failure(self, key: str, code: str, observation: str, remedy: str, field: str) -> Finding:
-        domain = PLACES.get(key, key)
         return Finding.failed(
-            f"{self._workload} over {domain}s",
+            self._subject(key),
             observation,
             rule=RULE,
             remedy=remedy,
             about=self._workload,
             field=field,
             name=str(self._workload),
-            code=f"{code}:{domain}",
+            code=f"{code}:{PLACES.get(key, key)}",
         )

@@ -220,12 +220,13 @@ def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart:
         revision = f", matchLabelKeys: [{label}]" if label else ""
         # The API server rejects two constraints with the same topologyKey and whenUnsatisfiable.
         existing = next((term.field for term in terms if term.is_constraint and (term.selects_self or term.hard)), "")
+        is_safe = cause or not _could_block(topology, workload, key)
+        mode = "DoNotSchedule" if is_safe else "ScheduleAnyway (DoNotSchedule could leave a pod Pending)"
         step = (
             f"{f'change {existing} to' if existing else f'add to {CONSTRAINTS}'}: topologyKey: {key}, maxSkew: 1, "
-            f"whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, "
-            f"labelSelector: {own_labels(workload)}{revision}"
+            f"whenUnsatisfiable: {mode}, nodeTaintsPolicy: Honor, labelSelector: {own_labels(workload)}{revision}"
         )
-        steps += [*_preconditions(topology, workload, key, confined=bool(cause)), step]
+        steps += [*_labeling(topology, workload, key), step]
     elif gap := _gap(topology, workload, binding[0]):
         steps.append(gap[2])
     if restart and not (cause and cause.code == "volume-affinity"):
@@ -233,19 +234,16 @@ def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart:
     return "; then ".join(steps)
 
 
-def _preconditions(topology: Topology, workload: Workload, key: str, *, confined: bool) -> Iterator[str]:
-    """DoNotSchedule leaves a pod Pending if the only domain that it allows lacks the pod's volume or the label."""
-    domain, ties = PLACES[key], topology.ties(workload, key).values()
-    counts = Counter(tie.domain for tie in ties)
-    domains = topology.domains(topology.specs(workload), key)
-    if (
-        ties
-        and not confined
-        and domains
-        and max(counts.values(), default=0) - min(counts[name] for name in domains) > 1
-    ):
-        fullest = max(ties, key=lambda tie: counts[tie.domain])
-        yield f"first give a replica a new volume in another {domain}, or its pod stays Pending: {fullest}"
+def _could_block(topology: Topology, workload: Workload, key: str) -> bool:
+    """Whether a new required constraint could conflict with the others. One over nodes comes with one over zones."""
+    own = {"nodeTaintsPolicy": "Honor", "labelSelector": {"matchLabels": workload.labels}}
+    kept = {t.key: t.obj | {"nodeTaintsPolicy": "Honor"} for t in terms_of(workload) if t.is_constraint and t.hard}
+    zones = {ZONE: own | {"topologyKey": ZONE}} if topology.zoned else {}
+    return spreading.blocks(topology, workload, [*(zones | kept | {key: own | {"topologyKey": key}}).values()])
+
+
+def _labeling(topology: Topology, workload: Workload, key: str) -> Iterator[str]:
+    """DoNotSchedule excludes the nodes that lack the label."""
     labeled = topology.inventory.domains_by_node(key)
     if len(labeled) == len(topology.nodes):
         return

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.selectors import selects, text
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Object, Workload
+from pytest_k8sha.rules.workloads.model import HOST, Object, Workload
 
 CONSTRAINTS = "spec.template.spec.topologySpreadConstraints"
 ANTI_AFFINITY = "spec.template.spec.affinity.podAntiAffinity"
@@ -39,7 +36,12 @@ class Term:
 
     @property
     def is_constraint(self) -> bool:
-        return self.field != ANTI_AFFINITY
+        return self.field.startswith(CONSTRAINTS)
+
+    @property
+    def honors(self) -> bool:
+        """Whether it leaves out the nodes whose taints the pods do not tolerate, such as cordoned and lost ones."""
+        return self.obj.get("nodeTaintsPolicy") == "Honor"
 
     @property
     def max_skew(self) -> int:
@@ -78,6 +80,12 @@ def terms_of(workload: Workload) -> Iterator[Term]:
             selector = affinity_selector(workload, item)
             selects_self = selects(selector, workload.labels)
             yield Term(item, ANTI_AFFINITY, f"podAntiAffinity {name}", name == "required", selector, selects_self)
+
+
+def required_terms(workload: Workload) -> list[Term]:
+    """The terms that the scheduler enforces. A host port works like anti-affinity over nodes."""
+    port = Term({"topologyKey": HOST}, "spec.template.spec.containers", "hostPort", True, None, True)  # noqa: FBT003
+    return [term for term in terms_of(workload) if term.hard] + [port] * bool(workload.host_ports)
 
 
 def described(term: Term, replicas: int) -> str:

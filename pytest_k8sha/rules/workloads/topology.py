@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 
+from pytest_k8sha.clusters.kube.label_index import SelectorIndex
+from pytest_k8sha.clusters.kube.objects import is_being_deleted
 from pytest_k8sha.rules.workloads import node_affinity, node_lifecycle
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
-from pytest_k8sha.rules.workloads.objects import labels_of
+from pytest_k8sha.rules.workloads.objects import is_terminated, labels_of, value_at
+from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, Term, terms_of
 from pytest_k8sha.rules.workloads.taints import admits
 
 PLACES = {HOST: "node", ZONE: "zone"}
@@ -53,6 +56,9 @@ class Topology:
         self._matching: dict[str, frozenset[str]] = {}
         self._domains: dict[tuple[str, tuple[frozenset[str], ...]], set[str]] = {}
         self._zone_keys: dict[str, bool] = {}
+        self.groups = cache(self._groups)
+        self.harmless: set[Hashable] = set()
+        """The cases in which `Scheduling` found no obstacle."""
 
     @cached_property
     def nodes(self) -> list[Object]:
@@ -99,6 +105,54 @@ class Topology:
             values = self.inventory.domains_by_node(key)
             self._domains[key, nodes] = {values[node] for names in nodes for node in names & values.keys()}
         return self._domains[key, nodes]
+
+    def usable(self, spec: Object, volumes: list[Volume]) -> frozenset[str]:
+        """The ready, schedulable nodes that accept a pod spec and can mount the volumes."""
+        nodes = self.matching(spec).difference(node["metadata"]["name"] for node in self.inventory.resting)
+        named = [{spec["nodeName"]}] if spec.get("nodeName") else []
+        return nodes.intersection(*named, *(self.matching(volume.affinity, taints=False) for volume in volumes))
+
+    def eligible(self, spec: Object, term: Term, terms: list[Term]) -> frozenset[str]:
+        """The nodes whose pods one of a pod's required ``terms`` counts (``calPreFilterState``)."""
+        if not term.is_constraint:
+            return frozenset(self.inventory.domains_by_node(term.key))
+        spec = {"tolerations": spec.get("tolerations")} if term.obj.get("nodeAffinityPolicy") == "Ignore" else spec
+        nodes = self.usable(spec, []) if term.honors else self.matching(spec, taints=False)
+        return nodes.intersection(*(self.inventory.domains_by_node(t.key) for t in terms if t.is_constraint))
+
+    def _groups(self, keys: tuple[str, ...], sets: tuple[frozenset[str], ...]) -> dict[Hashable, list[str]]:
+        """The names of the nodes, grouped by their values of the ``keys`` and by the ``sets`` that they are in."""
+        groups: dict[Hashable, list[str]] = {}
+        labels = [self.inventory.domains_by_node(key) for key in keys if key != HOST]
+        for name in (node["metadata"]["name"] for node in self.nodes):
+            groups.setdefault((*(each.get(name) for each in labels), *(name in s for s in sets)), []).append(name)
+        return groups
+
+    @cached_property
+    def _anti_affinity(self) -> SelectorIndex[tuple[Object, Object]]:
+        pods, path = self.inventory.pods, f"spec.affinity.podAntiAffinity.{REQUIRED}"
+        return SelectorIndex(
+            (term.get("labelSelector"), (pod, term)) for pod in pods for term in value_at(pod, path) or ()
+        )
+
+    def other_pods(self, workload: Workload) -> list[Object]:
+        """The pods of others that its required terms count, whose anti-affinity selects it, or with its host ports."""
+        inventory = self.inventory
+
+        def scope(term: Object, namespace: str) -> list[str]:
+            return [*inventory.indexes.pods] if "namespaceSelector" in term else term.get("namespaces") or [namespace]
+
+        selecting = self._anti_affinity.matching(workload.labels)
+        pods = [pod for pod, term in selecting if workload.namespace in scope(term, pod["metadata"]["namespace"])]
+        for term in (term for term in terms_of(workload) if term.hard and not term.per_revision):
+            selector = term.selector if term.is_constraint else term.obj.get("labelSelector")
+            pods += [
+                p for n in scope(term.obj, workload.namespace) for p in inventory.indexes.pod_labels(n).select(selector)
+            ]
+        if ports := set(workload.host_ports):
+            pods += [pod for pod in inventory.pods if ports.intersection(Workload(pod, pod).host_ports)]
+        own = set(map(id, inventory.pods_of(workload)))
+        return [pod for pod in pods if not (id(pod) in own or is_terminated(pod) or is_being_deleted(pod))]
 
     def canonical_key(self, key: str) -> str:
         """`ZONE` for a label that divides the nodes into the same zones, such as that of a CSI driver; else the key."""

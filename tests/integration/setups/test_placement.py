@@ -284,7 +284,8 @@ def test_selectors_volumes_and_node_pools(lab: Lab) -> None:
     [loss] = results["AVL-PLC-002"].with_verdict(Verdict.FAILED)
     assert f"nodeSelector ({ZONE}=local-b)" in loss.remedy
     assert results["AVL-SPR-002"].verdict is Verdict.PASSED
-    [skipped] = results["AVL-SPR-002"].with_verdict(Verdict.NOT_EVALUATED)
-    assert all(f"disk-{zone}" in skipped.seen for zone in "abc")
+    skipped = {f.subject: f.seen for f in results["AVL-SPR-002"].with_verdict(Verdict.NOT_EVALUATED)}
+    assert skipped.keys() == {"Deployment pinned/web over zones", "StatefulSet zonal/web over zones"}
+    assert all(f"disk-{zone}" in skipped["StatefulSet zonal/web over zones"] for zone in "abc")
     assert results["FLT-NOD-001"].verdict is Verdict.PASSED
     assert "joining" in results["FLT-NOD-001"].with_verdict(Verdict.NOT_EVALUATED)[0].subject

@@ -12,8 +12,9 @@ from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
-from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, Term, terms_of
-from pytest_k8sha.rules.workloads.topology import PLACES, claim_names
+from pytest_k8sha.rules.workloads.scheduling import Scheduling
+from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, required_terms, terms_of
+from pytest_k8sha.rules.workloads.topology import PLACES, Topology, claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -57,57 +58,61 @@ class Spread:
 
 @per_workload
 def plan(planner: Planner, workload: Workload) -> Spread | None:
-    """None if required constraints could leave a pod Pending, or move it away from its data."""
+    """Requires a spread over nodes and zones, or else over one of them and prefers the other. None if each of these
+    could leave a pod Pending, or move it away from its data."""
     terms = list(terms_of(workload))
-    if planner.minor_version < SINCE or not workload.scalable or _has_other_restrictions(workload, terms):
+    if planner.minor_version < SINCE or not workload.scalable or _has_other_restrictions(planner, workload):
         return None
     zones, replicas = planner.nodes_by_zone(workload), max(2, planner.inventory.wanted(workload))
     possible = {HOST: zones.total() > 1, ZONE: len(zones) > 1 and "" not in zones}
     keys = [key for key in PLACES if possible[key] and not confinement(planner.topology, workload, key)]
     bound = {term.key for term in terms if term.binds(replicas)}
-    if len(keys) == 2 and not bound >= {*keys} and _can_deadlock(planner, workload):
-        keys = [HOST] if HOST in bound else [ZONE]
-    constraints = [
-        _complete(workload, term.obj) if term.key in keys and term.binds(replicas) else term.obj
-        for term in terms
-        if term.is_constraint and (term.key in bound or term.key not in keys or not (term.hard or term.selects_self))
-    ]
-    for key in (key for key in keys if key not in bound):
-        required = {"topologyKey": key, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
-        constraints.append(_complete(workload, {**required, "labelSelector": workload.spec["selector"]}))
-    return Spread(constraints, tuple(keys)) if keys else None
+    for required in ({*keys}, {*keys} & bound or {*keys[-1:]}) if keys else ():
+        constraints = [
+            _complete(workload, term.obj) if term.key in keys and term.binds(replicas) else term.obj
+            for term in terms
+            if term.is_constraint
+            and (term.key in bound or term.key not in keys or not (term.hard or term.selects_self))
+        ]
+        for key in (key for key in keys if key not in bound):
+            mode = {"whenUnsatisfiable": "DoNotSchedule" if key in required else "ScheduleAnyway"}
+            added = {"topologyKey": key, "maxSkew": 1, **mode, "labelSelector": workload.spec["selector"]}
+            constraints.append(_complete(workload, added))
+        if not blocks(planner.topology, workload, constraints):
+            return Spread(constraints, tuple(keys))
+    return None
 
 
-def _has_other_restrictions(workload: Workload, terms: list[Term]) -> bool:
-    """Whether volumes, other pods or other topology keys also decide where a pod may run."""
+def _has_other_restrictions(planner: Planner, workload: Workload) -> bool:
+    """Whether volumes or other pods also decide where a pod may run."""
     pod = workload.pod
     has_volumes = any(claim_names(pod)) or any("hostPath" in volume for volume in pod.get("volumes") or [])
-    return bool(has_volumes or value_at(pod, f"affinity.podAffinity.{REQUIRED}")) or any(
-        term.key not in PLACES
-        or term.obj.get("nodeAffinityPolicy") == "Ignore"
-        or not (term.is_constraint or term.selects_self)
-        for term in terms
-        if term.hard
+    return bool(
+        has_volumes or value_at(pod, f"affinity.podAffinity.{REQUIRED}") or planner.topology.other_pods(workload)
     )
 
 
-def _can_deadlock(planner: Planner, workload: Workload) -> bool:
-    """Whether the zone constraint can require a zone in which the node constraint allows no further pod.
-
-    This happens once each node of the smallest zone has a pod while a larger zone still has an empty node. A
-    StatefulSet starts from its current placement, so zones of equal size do not rule it out. Neither do they
-    while one node is drained.
-    """
-    sizes, scaler = sorted(planner.nodes_by_zone(workload).values()), planner.inventory.indexes.autoscaler_of(workload)
-    sizes[0] = max(1, sizes[0] - 1)
-    most = max(REPLICAS, workload.replicas, value_at(scaler, "spec.maxReplicas") or 0)
-    if workload.kind == "Deployment" and min(sizes) == max(sizes):
-        return False
-    return bool(most > sum(min(size, min(sizes) + 1) for size in sizes))
+def blocks(topology: Topology, workload: Workload, constraints: list[Object]) -> bool:
+    """Whether one of these constraints may keep a pod Pending, at the lowest or the highest number of replicas. A
+    Deployment places its new pods afresh; a StatefulSet starts from its current placement."""
+    template = {
+        "metadata": {"labels": workload.labels},
+        "spec": workload.pod | {"topologySpreadConstraints": constraints},
+    }
+    terms, inventory = required_terms(Workload(workload.obj, template)), topology.inventory
+    pods = [] if workload.kind == "Deployment" else inventory.pods_of(workload)
+    most = value_at(inventory.indexes.autoscaler_of(workload), "spec.maxReplicas") or 0
+    if len(terms) == 1 and terms[0].honors and terms[0].min_domains == 1 and not topology.volumes(workload):
+        return terms[0].obj.get("nodeAffinityPolicy") == "Ignore"  # else its emptiest domain always has a node
+    return any(
+        any(term.is_constraint for term in obstacle.terms) or not (obstacle.terms or obstacle.certain)
+        for replicas in {max(REPLICAS, workload.replicas), max(most, workload.replicas)}
+        for obstacle in Scheduling(topology, workload, pods, replicas, terms).obstacles()
+    )
 
 
 def _complete(workload: Workload, constraint: Object) -> Object:
-    """Makes a required constraint ignore lost nodes, and the old pods of a Deployment."""
+    """Makes a constraint ignore lost nodes, and the old pods of a Deployment."""
     keys = constraint.get("matchLabelKeys") or []
     revision = {"matchLabelKeys": [*keys, REVISION]} if workload.kind == "Deployment" and REVISION not in keys else {}
     return {**constraint, "nodeTaintsPolicy": "Honor", **revision}
@@ -118,7 +123,7 @@ def of_workload(planner: Planner, workload: Workload) -> Fix | None:
     spread = plan(planner, workload) if rollouts.is_safe(planner, workload) else None
     if spread is None or not (spec := spread.patch(workload)):
         return None
-    summary = f"Require the pods of {workload} to spread over {spread}; {rollouts.side_effect(workload)}."
+    summary = f"Spread the pods of {workload} over {spread}; {rollouts.side_effect(workload)}."
     return Fix(summary, (changes.patch(workload.obj, {"spec": spec}, "merge"),))
 
 
