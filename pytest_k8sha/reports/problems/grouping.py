@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.errors import LOG, UsageError
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Purpose, Severity
 from pytest_k8sha.core.text import one_line
@@ -23,7 +24,6 @@ from pytest_k8sha.reports.problems.cause_table import (
     CauseTable,
     cause_table,
 )
-from pytest_k8sha.reports.problems.combined_fix import combine
 from pytest_k8sha.reports.problems.model import Consequence, Problem
 from pytest_k8sha.reports.problems.objects import problem_object
 from pytest_k8sha.reports.problems.ranking import urgency

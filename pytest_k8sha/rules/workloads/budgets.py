@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import operators, remedies, unmanaged_pods
+from pytest_k8sha.rules.workloads import operators, remedies, shared_claims, unmanaged_pods
 from pytest_k8sha.rules.workloads.budget_arithmetic import (
     bound,
     bound_field,
@@ -128,7 +128,7 @@ def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
     severity="high",
     impact="observe",
     why="A budget that allows no eviction blocks every drain, and with it every upgrade and repair of nodes.",
-    remedy="Set maxUnavailable: 1, and run more replicas than must stay available.",
+    remedy="Let the budget allow one eviction. A workload with a single replica is then down during a drain.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: satisfiable(manifests.inventory),
     causes=[
@@ -138,7 +138,7 @@ def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
             "maintenance",
             "{object} {has|have} a PodDisruptionBudget that lets a drain evict every pod",
             code="protects-no-pod",
-            remedy="Set maxUnavailable: 1 in the PodDisruptionBudget.",
+            remedy="Make the PodDisruptionBudget keep at least one pod.",
         ),
     ],
     on_copy="configuration",
@@ -185,9 +185,10 @@ def _of_workloads(inventory: Inventory, budget: Object) -> Finding:
         return Finding.skipped(budget, f"{result.seen} by eviction alone; {handling}", related=workloads)
     total, owner = sum(map(inventory.wanted, workloads)), owner_of(budget)
     if total == 1:
-        if not workloads[0].operator:
-            return result
+        if choices := shared_claims.decision(workloads[0]):
+            return replace(result, remedy=f"remove the budget, which can only block drains, and {choices}")
         remedy = remedies.for_workload(workloads[0], "set spec.replicas: 2 or more")
+        remedy = shared_claims.qualified(workloads[0], remedy if workloads[0].operator else result.remedy)
         return replace(result, remedy=f"{remedy}; or remove the budget, and accept an outage at each drain")
     if owner and (selected < total or any(workload.derived for workload in workloads)):
         reason = f"{result.seen}, unless the operator of {owner.get('kind')} {owner.get('name')} moves the pod first"
@@ -209,7 +210,7 @@ def _satisfiable(budget: Object, owners: Sequence[Workload | ObjectRef], expecte
         observation += "; no drain can finish"
         remedy = "run at least 2 replicas (spec.replicas), and set spec.maxUnavailable: 1"
         if expected > 1:
-            remedy = "set spec.maxUnavailable: 1 instead, and run more replicas than must stay available"
+            remedy = "set spec.maxUnavailable: 1 instead, if the service works while one replica is down"
     elif stay < 1:
         observation += "; it protects nothing"
     return Finding.that(

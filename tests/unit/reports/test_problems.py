@@ -15,6 +15,7 @@ import pytest
 
 import pytest_k8sha
 from pytest_k8sha import reports
+from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.registry import System, systems
@@ -23,7 +24,6 @@ from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.merge import recorded_result
 from pytest_k8sha.reports.model import ReportModel, Result
 from pytest_k8sha.reports.problems import Consequence, cause_table, problems, todo_list
-from pytest_k8sha.reports.problems.combined_fix import combine
 from pytest_k8sha.reports.problems.titles import title
 from pytest_k8sha.rules.catalogue import Cause
 from pytest_k8sha.rules.check_index import bundled_checks

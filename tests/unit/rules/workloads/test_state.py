@@ -9,6 +9,7 @@ import pytest
 
 from pytest_k8sha.rules.workloads import (
     autoscalers,
+    budgets,
     container_probes,
     container_shutdown,
     references,
@@ -18,7 +19,7 @@ from pytest_k8sha.rules.workloads import (
 )
 from pytest_k8sha.rules.workloads.workload import Workload
 from tests.unit.rules.workloads.test_fixes import cluster, fixes, web
-from tests.unit.workload_sample import bad, inventory, service, thing, workload
+from tests.unit.workload_sample import bad, budget, inventory, service, thing, workload
 
 CLAIM = {"persistentVolumeClaim": {"claimName": "files"}}
 
@@ -75,8 +76,9 @@ NO_SECOND_REPLICA = {
 def test_data_needs_a_decision_instead_of_replicas(subject: Workload, scaled: bool) -> None:
     """No rule names a replica count, and there is no patch."""
     scaler = thing("HorizontalPodAutoscaler", scaleTargetRef={"kind": subject.kind, "name": "web"}, maxReplicas=5)
-    objects = cluster(subject, *[scaler] * scaled)
+    objects = cluster(subject, budget(minAvailable=1), *[scaler] * scaled)
     findings = [*references.replicas(objects, 2), *references.replicas(objects, 3), *updates.rollout(objects)]
+    findings += budgets.satisfiable(objects)
     remedies = [
         f.remedy for f in bad([*findings, *spread.losses(objects), *autoscalers.autoscalers(objects, real=False)])
     ]
