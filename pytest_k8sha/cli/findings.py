@@ -128,6 +128,7 @@ def _contains(problem: Problem, search: str) -> bool:
 
 def _lines(problems: Sequence[Problem]) -> Iterator[str]:
     """Yields the problems by cause and urgency. Each is one line, so that grep finds it."""
+    from pytest_k8sha.reports.fix_text import unresolved
     from pytest_k8sha.reports.screen import cut
 
     groups: dict[tuple[str, str], list[Problem]] = {}
@@ -138,7 +139,8 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
         checks = ", ".join(dict.fromkeys(check for problem in group for check in problem.checks))
         yield one_line(f"{cause}: {'; '.join(filter(None, [group[0].consequence.label, kind]))} ({checks})")
         for problem in group:
-            facts = [problem.cluster, problem.team and f"team {problem.team}", "patch" if problem.fix else ""]
+            patch = "partial patch" if unresolved(problem) else "patch" if problem.fix else ""
+            facts = [problem.cluster, problem.team and f"team {problem.team}", patch]
             notes = ", ".join(filter(None, [*facts, "accepted" if problem.accepted else ""]))
             title = cut(problem.title, 3, f" ({one_line(notes)})" if notes else "")
             yield f"  {problem.id}  {problem.severity or 'unrated':<8}  {title}"

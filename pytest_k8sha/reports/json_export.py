@@ -108,7 +108,7 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
         "purpose": problem.purpose,
         "minor": problem.minor,
         "accepted": problem.accepted,
-        "fix": _fix(fix, target) if fix else None,
+        "fix": {**_fix(fix, target), "partial": bool(fix_text.unresolved(problem))} if fix else None,
         "findings": [
             {name: getattr(finding, name) for name in ("id", "check", "subject", "seen", "accepted", "on_copy")}
             | finding.object_fields()

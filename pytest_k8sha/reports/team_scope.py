@@ -70,7 +70,9 @@ class Scope:
     def _is_shared(self, namespace: str) -> bool:
         from pytest_k8sha.rules.workloads.namespaces import is_system
 
-        return is_system(namespace) or self.owners.is_temporary(namespace)
+        return (
+            is_system(namespace) or self.owners.teams.get(namespace) == PLATFORM or self.owners.is_temporary(namespace)
+        )
 
     def relation(self, finding: Finding, suite: str) -> Relation:
         namespace, team = self.owners.locate(finding, suite)

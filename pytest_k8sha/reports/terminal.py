@@ -40,6 +40,8 @@ COMMAND_ROWS = 3
 # The order in which the parts get their rows.
 _ESSENTIAL, _TITLES, _TOP_FIXES, _EXPLANATIONS, _OTHER_FIXES, _EXTRAS = range(6)
 _INDENT = "    "
+_UNREHEARSED = {"not-ready", "job-not-retried", "no-controller", "autoscaler-blocked"}
+"""The codes of pods that a rehearsal skips although they need attention."""
 
 
 def arguments_for(records: Iterable[Path], options: Iterable[str] = ()) -> str:
@@ -106,11 +108,13 @@ class Overview:
         entries = [line for part in parts for line in part.versions[-1][1]]
         rest = map(one_line, [*text, *self._leftovers(), *self.closing])
         outcome += filter(None, [copies.notice(self.model)])
-        answers = [line for part in answer_text.parts(self.model, _ESSENTIAL) for line in part.versions[-1][1]]
+        answers = [
+            line for part in answer_text.parts(self.model, _ESSENTIAL, self.arguments) for line in part.versions[-1][1]
+        ]
         return [*map(one_line, outcome), *answers, *entries, "", *gaps.details(self.model), *rest]
 
     def _answers(self) -> Iterator[Part]:
-        yield from answer_text.parts(self.model, _TOP_FIXES)
+        yield from answer_text.parts(self.model, _TOP_FIXES, self.arguments)
         yield Part([(_EXPLANATIONS, [""])])
         if self.model.open_failures:
             yield Part([(_ESSENTIAL, [f"problems and remedies: k8sha findings{self.arguments}"])])
@@ -189,7 +193,7 @@ class Overview:
                 text = f"fix: {problem.fix.summary} {warnings[0]}."
                 return wrap(text, _INDENT, limit=3, suffix=f" Patch: {fix_command}")
             shown_commands = [_INDENT + target.command(change) for change in problem.fix.changes]
-            scope = f"fix for 1 of {count}" if count > 1 else "fix"
+            scope = ("partial " if fix_text.unresolved(problem) else "") + "fix" + f" for 1 of {count}" * (count > 1)
             text = f"{scope} on {problem.cluster or 'no specific cluster'}: {problem.fix.summary}"
             description = wrap(text, _INDENT, suffix=f" All: {fix_command}" if count > 1 else "")
             # The summary states the side effects, so a command is shown only with all of it.
@@ -236,6 +240,12 @@ class Overview:
             names = listed(list(dict.fromkeys(result.name for result in results)), 2)
             text = f"not evaluated: {names}: {reason}"
             yield _status(text, 3) if number == 0 else Part([(_EXPLANATIONS, [cut(text, 3)])])
+        skipped = (f for r in model.results if r.check.startswith("AVL-WIF-") for f in r.findings)
+        unknown = {f.subject: f for f in skipped if f.verdict is Verdict.NOT_EVALUATED and f.code in _UNREHEARSED}
+        if unknown and not answer.is_whole_run(model):
+            subject, finding = next(iter(unknown.items()))
+            more = f" (and {len(unknown) - 1:,} more)" * (len(unknown) > 1)
+            yield _status(f"not rehearsed: {subject}{more}: {finding.seen}")
         if counts := gaps.counts(model):
             yield Part([(_ESSENTIAL, [f"{counts}: k8sha findings --not-evaluated{self.arguments}"])])
         leftovers = self._leftovers()

@@ -184,7 +184,7 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
     if problem.remedy and not (item and problem.remedy == item.remedy):
         yield Part("text", "Remedy", cut(problem.remedy))
     if fix := problem.fix:
-        yield Part("text", "Patch", cut(fix.summary))
+        yield Part("text", "Partial patch" if fix_text.unresolved(problem) else "Patch", cut(fix.summary))
         yield from (Part("warning", "Warning", cut(warning)) for warning in fix_text.warnings(fix))
         commands = "\n".join(map(target.command, fix.changes))
         if len(commands) > PATCH_LIMIT:

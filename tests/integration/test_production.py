@@ -266,4 +266,4 @@ def test_a_second_night_reports_only_what_is_new(prod: Production) -> None:
     assert (first.code, second.code, len(hook.bodies)) == (1, 1, 2), first.stderr + second.stderr
     new = [(finding["check"], finding["subject"]) for finding in hook.bodies[1]["data"]["findings"]]
     assert new == [("AVL-PDB-001", "Deployment shop/mailer")]
-    assert "Earlier findings: 0 resolved" in hook.bodies[1]["text"]
+    assert "Earlier problems: 0 resolved" in hook.bodies[1]["text"]

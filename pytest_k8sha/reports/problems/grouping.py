@@ -79,13 +79,14 @@ def problems(model: ReportModel) -> list[Problem]:
     order = {name: index for index, name in enumerate(cause_table().causes)}
     omitted = {id(r): r.failed_subjects - len(r.with_verdict(r.verdict) or [r]) for r in model.results if r.partly_kept}
     purposes = {(r.cluster, str(f.object)): f.purpose for r in model.results for f in r.findings if f.purpose}
-    # Whoever selects teams or namespaces wants to see their problems one by one.
-    teams = {} if model.selection else {cluster.name: Owners.of(cluster.facts).teams for cluster in model.clusters}
+    owners = model.owners or {cluster.name: Owners.of(cluster.facts) for cluster in model.clusters}
     unordered = []
     for (cluster, name), groups in by_object.items():
         for root in _roots(groups, order):
             problem = _problem(root, omitted)
-            is_add_on = problem.team == PLATFORM == teams.get(cluster, {}).get(problem.namespace)
+            is_selected = PLATFORM in model.selection.teams or problem.namespace in model.selection.namespaces
+            team = owners.get(cluster, Owners()).teams.get(problem.namespace)
+            is_add_on = problem.team == PLATFORM == team and not is_selected
             unordered.append(_rated(problem, root.cause, purposes.get((cluster, name)), is_add_on=is_add_on))
     return sorted(unordered, key=urgency)
 

@@ -6,7 +6,6 @@ import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from fnmatch import fnmatchcase
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +13,7 @@ from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, PLATFORM
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.denial import WEBHOOK, Denial
-from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.rules.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -23,14 +22,6 @@ if TYPE_CHECKING:
 OWNER_WORDS = ("tenant", "customer", "client", "team", "squad", "owner", "department")
 """The last word of a label key that names a namespace's owner, such as ``example.com/team``."""
 
-COMMON_ADD_ON_NAMESPACES = (
-    "monitoring", "logging", "observability", "tracing", "prometheus", "grafana", "loki", "tempo", "jaeger", "datadog",
-    "opentelemetry", "fluent-bit", "metrics-server", "kubernetes-dashboard", "ingress", "nginx-ingress", "falco",
-    "projectcontour", "external-secrets", "sealed-secrets", "external-dns", "vault", "tekton-*", "argo-cd", "kong",
-)  # fmt: skip
-"""Common namespaces of shared add-ons that no system declares."""
-
-ADD_ON_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.namespaces", str)
 PROGRAM = re.compile(r".+-(operator|system|controller)")
 """Names that suggest an add-on, but that a tenant may use too. They count only if no user or group is bound there."""
 
@@ -102,11 +93,6 @@ class NamespaceManager:
 
 
 NAMESPACE_MANAGERS: ExtensionPoint[NamespaceManager] = ExtensionPoint("NamespaceManager", NamespaceManager)
-
-
-def is_add_on(namespace: str) -> bool:
-    """Returns whether a shared add-on usually has a namespace of this name."""
-    return any(fnmatchcase(namespace, pattern) for pattern in (*COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES))
 
 
 def is_managed_label(key: str) -> bool:

@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+from fnmatch import fnmatchcase
 from functools import cache
 
 from pytest_k8sha.core.registry import ExtensionPoint, systems
 
+COMMON_ADD_ON_NAMESPACES = (
+    "monitoring", "logging", "observability", "tracing", "prometheus", "grafana", "loki", "tempo", "jaeger", "datadog",
+    "opentelemetry", "fluent-bit", "metrics-server", "kubernetes-dashboard", "ingress", "nginx-ingress", "falco",
+    "projectcontour", "external-secrets", "sealed-secrets", "external-dns", "vault", "tekton-*", "argo-cd", "kong",
+)  # fmt: skip
+"""Common namespaces of shared add-ons that no system declares."""
+
+ADD_ON_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.namespaces", str)
 MANAGED_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.managed_namespaces", str)
 
 
@@ -25,6 +34,11 @@ def is_managed(namespace: str) -> bool:
     """Whether a cloud provider or distribution manages a namespace and its contents, and reverts changes by users."""
     names, prefixes = _managed()
     return namespace in names or namespace.startswith(prefixes)
+
+
+def is_add_on(namespace: str) -> bool:
+    """Returns whether a shared add-on usually has a namespace of this name."""
+    return any(fnmatchcase(namespace, pattern) for pattern in (*COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES))
 
 
 def has_own_name(namespace: str) -> bool:

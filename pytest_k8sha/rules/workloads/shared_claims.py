@@ -39,6 +39,7 @@ def may_run_alone(workload: Workload) -> bool:
         workload.kind == "StatefulSet"
         or bool(_CONTROLLER.search(workload.name))
         or namespaces.is_system(workload.namespace)
+        or namespaces.is_add_on(workload.namespace)
     )
 
 

@@ -68,13 +68,7 @@ def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
     on_manifests=lambda manifests: spread_constraints(manifests.inventory),
     causes=[
         Cause("not-spread"),
-        Cause(
-            "not-spread-over-zones",
-            "loss",
-            "{object} can have all replicas in one zone",
-            code="missing-spread-constraint:zone",
-            absorbs=["replicas-colocated", "below-min-available"],
-        ),
+        Cause("not-spread-over-zones", code="missing-spread-constraint:zone"),
         *(Cause("not-spread-over-zones", code=f"{code}:zone") for code in _ZONE_CODES),
     ],
     on_copy="configuration",

@@ -37,8 +37,7 @@ from pytest_k8sha.rules.system_checks import (
     third_party_checks,
 )
 from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.tenancy.namespace_owners import ADD_ON_NAMESPACES
-from pytest_k8sha.rules.workloads.namespaces import MANAGED_NAMESPACES
+from pytest_k8sha.rules.workloads.namespaces import ADD_ON_NAMESPACES, MANAGED_NAMESPACES
 from pytest_k8sha.suites.undo_handlers import WAYS
 from tests.unit.reports.test_model import record_of, result
 

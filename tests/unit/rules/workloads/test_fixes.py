@@ -130,13 +130,14 @@ def test_more_replicas_come_with_a_budget_and_constraints() -> None:
     assert ZONE in json.dumps(scale.body)
 
 
-@pytest.mark.parametrize(("replicas", "keys"), [(4, [HOST, ZONE]), (8, [ZONE])])
+@pytest.mark.parametrize(("replicas", "keys"), [(3, [HOST, ZONE]), (4, [ZONE]), (8, [ZONE])])
 def test_two_constraints_only_if_they_cannot_block_each_other(replicas: int, keys: list[str]) -> None:
     """With zones of 2, 1 and 1 nodes, at some point the emptiest node is not in an emptiest zone."""
     fix = fixes(spread.check_constraints, cluster(web(replicas=replicas), size=4))[-1]
     assert fix
     patch = fix.changes[0].body
-    assert [item["topologyKey"] for item in patch["spec"]["template"]["spec"]["topologySpreadConstraints"]] == keys
+    constraints = patch["spec"]["template"]["spec"]["topologySpreadConstraints"]
+    assert [item["topologyKey"] for item in constraints if item["whenUnsatisfiable"] == "DoNotSchedule"] == keys
 
 
 def test_a_new_budget_allows_what_an_update_does() -> None:
