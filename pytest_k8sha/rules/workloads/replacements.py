@@ -232,8 +232,8 @@ class _Replacement:
             yield Finding.inconclusive(workload, f"the node of a replacement also depends on {cause}; {REHEARSE}")
             return
         pods = [pod for pod in self._inventory.pods_of(workload) if not is_terminated(pod)]
-        obstacles = Scheduling(topology, workload, pods, workload.replicas).obstacles()
-        obstacles = [o for o in obstacles if o.terms or not (o.certain and self._ties(o.key))]  # those are named
+        every = Scheduling(topology, workload, pods, workload.replicas).obstacles()
+        obstacles = [o for o in every if o.terms or not (o.certain and self._ties(o.key))]  # those are named
         for found in filter(None, ([o for o in obstacles if o.key == key] for key in PLACES)):
             yield self._blocked(max(found, key=lambda o: (bool(o.terms), o.certain)))
 
