@@ -354,6 +354,7 @@ MODULES = {
     "recovery.writer": "faults.probes.writer",
     "reports.compiled": "reports.template_cache",
     "reports.data": "reports.json_export",
+    "reports.problems.combined_fix": "core.combined_fix",
     "reports.drawing": "reports.timeline_svg",
     "reports.words": "reports.labels",
     "resilience.faults": "faults.service_tests.faults",

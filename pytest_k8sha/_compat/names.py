@@ -322,6 +322,7 @@ NAMES = {
     "clusters.providers.local.links": {"Ends": "MemberPorts", "Way": "LinkDirection"},
     "clusters.providers.local.programs": {"Found": "InstalledProgram"},
     "reports.owners": {"NAME": "reports.legacy_findings:NAME"},
+    "reports.problems.grouping": {"todo_list": "reports.problems.ranking:todo_list"},
     "reports.problems.objects": {
         name: f"_compat.problem_objects:{name}"
         for name in ("autoscaler_of", "binding_of", "namespace_in", "object_of", "user_of")
@@ -794,6 +795,8 @@ NAMES = {
     },
     "rules.tenancy.namespace_owners": {
         "ADD_ONS": "_compat.system_constants:ADD_ONS",
+        "ADD_ON_NAMESPACES": "rules.workloads.namespaces:ADD_ON_NAMESPACES",
+        "COMMON_ADD_ON_NAMESPACES": "rules.workloads.namespaces:COMMON_ADD_ON_NAMESPACES",
         "CAPSULE": "systems.capsule.namespace_managers:NAME",
         "CAPSULE_GROUP": "systems.capsule.namespace_managers:GROUP_PREFIX",
         "CAPSULE_LABELS": "systems.capsule.namespace_managers:TENANT_LABELS",

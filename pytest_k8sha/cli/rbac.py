@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands, temporary
@@ -53,7 +54,12 @@ secrets_option = click.option(
     metavar="NAME[,NAME]",
     help="An API group of custom resources that a manifest backup or a plan compares. Repeatable.",
 )
-@click.option("--name", help="The name of the ClusterRole (default: k8sha-observe, or k8sha-first-look).")
+@click.option(
+    "--name",
+    default="k8sha-observe",
+    show_default=True,
+    help="The name of the ClusterRole. For a first look it is k8sha-first-look by default.",
+)
 @secrets_option
 @options.as_json
 @options.debug
@@ -62,7 +68,7 @@ def rbac(
     suite: tuple[str, ...],
     tenants: Path | None,
     api_groups: tuple[str, ...],
-    name: str | None,
+    name: str,
     *,
     first_look: bool | None = None,
     path: Path | None = None,
@@ -93,7 +99,8 @@ def rbac(
                 "an API group of custom resources must be a domain name", value=group, remedy="e.g. cache.example.com"
             )
     first_look = bool(path) if first_look is None else first_look
-    name = name or (permissions.FIRST_LOOK if first_look else permissions.NAME)
+    if first_look and click.get_current_context().get_parameter_source("name") is ParameterSource.DEFAULT:
+        name = permissions.FIRST_LOOK
     identities = mapping.impersonated(mapping.read(tenants) if tenants else []) if tenants or first_look else None
     secrets = bool(secrets) if first_look else secrets
     labelled_rules = list(permissions.rules(chosen, identities, groups, secrets=secrets))

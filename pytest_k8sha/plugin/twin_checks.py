@@ -38,12 +38,12 @@ def mark(session: Session, case: Case) -> dict[str, bool]:
 
 def _twin_contexts(session: Session, names: Iterable[str]) -> list[str]:
     """Returns the clusters that are given as a context, and turn out to be twins."""
-    orders, found = session.spec.clusters, []
+    orders, contexts = session.spec.clusters, []
     for name in names:
         if session.provided and name in orders and orders[name].provider == "context":
             with suppress(K8shaError):  # it cannot be used
-                found += [name] if session.readiness(name).facts.get(IS_TWIN) else []
-    return found
+                contexts += [name] if session.readiness(name).facts.get(IS_TWIN) else []
+    return contexts
 
 
 def is_twin_context(cluster: Cluster) -> bool:

@@ -11,7 +11,6 @@ from pytest_k8sha.reports.model import Finding
 from pytest_k8sha.reports.narrowing import reads_secrets
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.owners import Owners
 
 CHECK, CODE = "TEN-ACC-001", "secrets-readable"
@@ -22,11 +21,11 @@ _REMEDY = (
 )
 
 
-def exposes(finding: Finding | Offender, namespace: str) -> bool:
-    """Whether a finding of `CHECK` lets its account read Secrets of a namespace."""
-    reviewed = next((ref.name for ref in finding.related if ref.kind == "Namespace"), "")  # the account's own follows
-    applies = reviewed == namespace or any(ref.kind == "ClusterRoleBinding" for ref in finding.related)
-    return applies and reads_secrets(finding.name, finding.code)
+def exposes(name: str, code: str, related: Sequence[ObjectRef], namespace: str) -> bool:
+    """Whether a finding of `CHECK` with these fields lets its account read Secrets of a namespace."""
+    reviewed = next((ref.name for ref in related if ref.kind == "Namespace"), "")  # the account's own follows
+    applies = reviewed == namespace or any(ref.kind == "ClusterRoleBinding" for ref in related)
+    return applies and reads_secrets(name, code)
 
 
 def findings(hidden: Sequence[Finding], namespaces: Iterable[str], owners: Owners) -> Iterator[Finding]:
@@ -35,6 +34,6 @@ def findings(hidden: Sequence[Finding], namespaces: Iterable[str], owners: Owner
     for namespace in sorted(namespaces):
         ref, team = ObjectRef.for_namespace(namespace), owners.team_of(namespace)
         foreign = (finding for finding, owner in failed if owner != team or team in {"", UNASSIGNED})
-        if dates := [finding.since for finding in foreign if exposes(finding, namespace)]:
+        if dates := [f.since for f in foreign if exposes(f.name, f.code, f.related, namespace)]:
             finding = Finding(str(ref), Verdict.FAILED, _SEEN, remedy=_REMEDY, code=CODE, object=ref)
             yield replace(finding, namespace=namespace, team=team, since=min(filter(None, dates), default=""))

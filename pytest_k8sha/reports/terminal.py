@@ -122,9 +122,9 @@ class Overview:
     def _outcome(self, items: Sequence[TodoItem]) -> Iterator[Part]:
         """With one cluster, the number of problems is the only count."""
         count = plural(sum(len(item.problems) for item in items), "problem")
-        named = [cluster for cluster in self.model.clusters if cluster.name]
-        if items and len(named) == 1:
-            yield _status(f"{named[0].label}: {count}, most urgent first")
+        with_name = [cluster for cluster in self.model.clusters if cluster.name]
+        if items and len(with_name) == 1:
+            yield _status(f"{with_name[0].label}: {count}, most urgent first")
             return
         yield _status(f"{headline(self.model).text}.")
         # Checks across clusters get a line only if they need attention.
@@ -158,7 +158,7 @@ class Overview:
             text = f"add-ons with minor problems: {listed(add_ons, ADD_ONS)}"
             yield Part([(_TITLES, [cut(text, 1)]), (_TOP_FIXES, [cut(text, 2)])])
         hidden = Counter(problem.minor for item in items if item not in shown for problem in item.problems)
-        counts = [f"{hidden[minor]:,} {word}" for minor, word in ((False, "urgent"), (True, "minor")) if hidden[minor]]
+        counts = [f"{hidden[minor]:,} {kind}" for minor, kind in ((False, "urgent"), (True, "minor")) if hidden[minor]]
         label = f"not listed: {' and '.join(counts)}; all problems" if counts else "details"
         yield Part([(_ESSENTIAL, [f"{label}: k8sha findings{self.arguments}"])])
         if any(problem.fix for item in items for problem in item.problems):
@@ -244,8 +244,8 @@ class Overview:
         unknown = {f.subject: f for f in skipped if f.verdict is Verdict.NOT_EVALUATED and f.code in _UNREHEARSED}
         if unknown and not answer.is_whole_run(model):
             subject, finding = next(iter(unknown.items()))
-            more = f" (and {len(unknown) - 1:,} more)" * (len(unknown) > 1)
-            yield _status(f"not rehearsed: {subject}{more}: {finding.seen}")
+            count = f" (and {len(unknown) - 1:,} more)" * (len(unknown) > 1)
+            yield _status(f"not rehearsed: {subject}{count}: {finding.seen}")
         if counts := gaps.counts(model):
             yield Part([(_ESSENTIAL, [f"{counts}: k8sha findings --not-evaluated{self.arguments}"])])
         leftovers = self._leftovers()

@@ -88,10 +88,14 @@ class Outcome:
         """Returns all new findings, or those of a team. These include its Secrets that a new finding exposes."""
         new = [(cluster, offender) for cluster, offender in self.new if not team or offender.team == team]
         access = [offender for _, offender in self.new if offender.check == exposure.CHECK and offender.team != team]
-        for own in offenders(self.of_team(team)[0]) if team and access else ():
-            exposed = (other.cluster == own.cluster and exposure.exposes(other, own.namespace) for other in access)
-            if own.code == exposure.CODE and not own.accepted and any(exposed):
-                new.append((own.cluster, own))
+        for warning in offenders(self.of_team(team)[0]) if team and access else ():
+            exposed = (
+                other.cluster == warning.cluster
+                and exposure.exposes(other.name, other.code, other.related, warning.namespace)
+                for other in access
+            )
+            if warning.code == exposure.CODE and not warning.accepted and any(exposed):
+                new.append((warning.cluster, warning))
         return new
 
     def new_problems(self, team: str = "") -> list[Problem]:

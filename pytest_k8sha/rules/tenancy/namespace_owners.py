@@ -64,7 +64,7 @@ class Evidence:
 
     add_on_share: Mapping[str, float] = field(default_factory=dict)
     """For each namespace with workloads, the share that a chart has bound to a cluster-wide role."""
-    own: Collection[str] = ()
+    own_namespaces: Collection[str] = ()
     """The namespaces with k8sha's name that have no workloads, and whose accounts can only read."""
     self_labelled: Collection[str] = ()
     """The namespaces whose users may be able to label them, because they have other roles than admin, edit and view."""
@@ -140,7 +140,7 @@ def platform_namespaces(
             )
         if is_add_on(name) or (PROGRAM.fullmatch(name) and share != 0 and not bound.get(name)):
             return BY_NAME
-        by_evidence = "k8sha's own" if name in evidence.own else BY_ROLES if share and share > 0.5 else ""
+        by_evidence = "k8sha's own" if name in evidence.own_namespaces else BY_ROLES if share and share > 0.5 else ""
         return "" if bound.get(name) else by_evidence
 
     return {meta["name"]: text for meta in metas if (text := reason(meta["name"], meta))}

@@ -29,13 +29,13 @@ def platform_of(cluster: Cluster, keys: Sequence[str] = ()) -> dict[str, str]:
         bound = bound_personas.subjects(bindings)
         evidence.self_labelled = {name for name in bound for roles in bound[name].values() if roles - FOR_USERS}
         bindings = [*bindings, *cluster.snapshot.current(API_VERSION, "ClusterRoleBinding")]
-        evidence.add_on_share, evidence.own = _read(cluster, map(name_of, namespaces), bindings)
+        evidence.add_on_share, evidence.own_namespaces = _read(cluster, map(name_of, namespaces), bindings)
     return platform_namespaces(namespaces, bound, keys, evidence)
 
 
 def _read(cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]) -> tuple[dict[str, float], set[str]]:
-    own = set(filter(has_own_name, names))
-    roles = cluster.snapshot.current(API_VERSION, "ClusterRole") if own else []
+    own_namespaces = set(filter(has_own_name, names))
+    roles = cluster.snapshot.current(API_VERSION, "ClusterRole") if own_namespaces else []
     read_only = {name_of(role) for role in roles if all(map(_is_read_only, role.get("rules") or ()))}
     add_on_accounts: set[tuple[str, ...]] = set()
     for binding in bindings:
@@ -46,7 +46,7 @@ def _read(cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]) ->
             match subject_name(subject, scope).split(":"):
                 case ["system", "serviceaccount" | "serviceaccounts", home, *account]:
                     if scope or role not in read_only:
-                        own.discard(home)
+                        own_namespaces.discard(home)
                     if is_program_role and (from_chart or PROGRAM.fullmatch(home)):
                         add_on_accounts.add((home, *account))
     workloads: dict[str, list[bool]] = defaultdict(list)
@@ -54,7 +54,7 @@ def _read(cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]) ->
         for obj in cluster.snapshot.current("apps/v1", kind):
             home, name = obj["metadata"]["namespace"], value_at(obj, "spec.template.spec.serviceAccountName")
             workloads[home].append((home, name) in add_on_accounts)
-    return {name: sum(flags) / len(flags) for name, flags in workloads.items()}, own - workloads.keys()
+    return {name: sum(flags) / len(flags) for name, flags in workloads.items()}, own_namespaces - workloads.keys()
 
 
 def _is_read_only(rule: Object) -> bool:

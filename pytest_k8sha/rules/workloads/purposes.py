@@ -16,8 +16,8 @@ _WEB_PORTS = {80, 443}
 
 def purposes(inventory: Inventory) -> dict[str, Purpose]:
     """Returns the purpose of each workload that has one, by the text of its reference."""
-    found = ((workload.ref, _purpose(inventory, workload)) for workload in inventory.workloads)
-    return {str(ref): purpose for ref, purpose in found if purpose}
+    pairs = ((workload.ref, _purpose(inventory, workload)) for workload in inventory.workloads)
+    return {str(ref): purpose for ref, purpose in pairs if purpose}
 
 
 def _purpose(inventory: Inventory, workload: Workload) -> Purpose | None:

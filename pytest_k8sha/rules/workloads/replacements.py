@@ -226,43 +226,43 @@ class _Replacement:
         lasting = [t for t in self._spec.get("tolerations") or () if t.get("tolerationSeconds") is None]
         if any(tolerates(toleration, taint) for toleration in lasting for taint in UNREACHABLE):
             yield self._skipped(HOST, "its pods tolerate an unreachable node, so a lost replica may stay on it")
-        others = [name_of(pod) for pod in topology.other_pods(workload)]
-        if others or value_at(workload.pod, f"affinity.podAffinity.{REQUIRED}"):
-            cause = f"other pods, such as {others[0]}" if others else "its required pod affinity"
+        neighbours = [name_of(pod) for pod in topology.other_pods(workload)]
+        if neighbours or value_at(workload.pod, f"affinity.podAffinity.{REQUIRED}"):
+            cause = f"other pods, such as {neighbours[0]}" if neighbours else "its required pod affinity"
             yield Finding.inconclusive(workload, f"the node of a replacement also depends on {cause}; {REHEARSE}")
             return
         pods = [pod for pod in self._inventory.pods_of(workload) if not is_terminated(pod)]
         every = Scheduling(topology, workload, pods, workload.replicas).obstacles()
         obstacles = [o for o in every if o.terms or not (o.certain and self._ties(o.key))]  # those are named
-        for found in filter(None, ([o for o in obstacles if o.key == key] for key in PLACES)):
-            yield self._blocked(max(found, key=lambda o: (bool(o.terms), o.certain)))
+        for of_domain in filter(None, ([o for o in obstacles if o.key == key] for key in PLACES)):
+            yield self._blocked(max(of_domain, key=lambda o: (bool(o.terms), o.certain)))
 
     def _blocked(self, obstacle: Obstacle) -> Finding | None:
         key, event, certain, terms, pod, pending = obstacle
         rules = " and ".join(f"{term.description} over {PLACES.get(term.key, term.key)}s" for term in terms)
         cause = "no other node accepts it" if certain else "there are too many possible placements to evaluate"
         cause = f"no remaining node satisfies {rules}" if rules else cause
-        seen = f"{event}, a replica {'stays' if certain else 'may stay'} Pending: {cause}"
+        observation = f"{event}, a replica {'stays' if certain else 'may stay'} Pending: {cause}"
         constraint = min((t for t in terms if t.is_constraint), key=lambda term: term.key != HOST, default=None)
         tie = self._ties(HOST).get(pod) or self._ties(ZONE).get(pod)
         if not certain:
-            result = Finding.inconclusive(self._subject(key), f"{seen}; {REHEARSE}", about=self._workload)
+            result = Finding.inconclusive(self._subject(key), f"{observation}; {REHEARSE}", about=self._workload)
         elif constraint:
             code, field = "volumes-exceed-max-skew" if tie else "constraints-conflict", constraint.field
             remedy = f"set {field}.whenUnsatisfiable: ScheduleAnyway, so that it is only a preference"
-            result = self._failure(constraint.key, code, f"{seen}; {tie}" if tie else seen, remedy, field)
+            result = self._failure(constraint.key, code, f"{observation}; {tie}" if tie else observation, remedy, field)
         elif terms and not tie:
-            result = self._failure(key, "no-spare-node", seen, self._more_domains(terms[0].key), terms[0].field)
+            result = self._failure(key, "no-spare-node", observation, self._more_domains(terms[0].key), terms[0].field)
         else:
-            result = self._skipped(key, seen)
+            result = self._skipped(key, observation)
         lacking = HOST if any(term.key == HOST for term in terms) else terms[0].key if terms else key
         return self._unless_added(result, lacking, pending if lacking == HOST else 1, pod)
 
     def _unless_added(self, failure: Finding, key: str, needed: int, pod: str = "") -> Finding | None:
         """None if an autoscaler would add the ``needed`` domains where the volumes of ``pod`` are, and an inconclusive
         result if that is unknown."""
-        places = {name: tie.domain for name in PLACES if (tie := self._ties(name).get(pod))}
-        spec = {**self._spec, "nodeSelector": (self._spec.get("nodeSelector") or {}) | places}
+        domains = {name: tie.domain for name in PLACES if (tie := self._ties(name).get(pod))}
+        spec = {**self._spec, "nodeSelector": (self._spec.get("nodeSelector") or {}) | domains}
         growth = self._topology.autoscalers.growth(spec, key, self._inventory.room(self._workload, key), needed)
         if growth.domains >= needed:
             self._notes[growth.reason] = None

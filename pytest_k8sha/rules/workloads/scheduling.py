@@ -47,12 +47,12 @@ class Scheduling:
         spec, volumes, missing = topology.specs(workload)[0], topology.volumes(workload) or [], replicas - len(pods)
         self._names = [f"pod {pod['metadata']['name']}" for pod in pods] + ["its pods"] * missing
         specs = [pod["spec"] for pod in pods] + [{**spec, "nodeName": ""}] * missing
-        self._start: Placement = tuple(own.get("nodeName", "") for own in specs)
+        self._start: Placement = tuple(pod_spec.get("nodeName", "") for pod_spec in specs)
         self._usable = [
             topology.usable(
-                {**own, "nodeName": ""} if workload.derived else spec, [v for v in volumes if v.pod == name]
+                {**pod_spec, "nodeName": ""} if workload.derived else spec, [v for v in volumes if v.pod == name]
             )
-            for name, own in zip(self._names, specs, strict=True)
+            for name, pod_spec in zip(self._names, specs, strict=True)
         ]
         self._kinds = [self._usable.index(nodes) for nodes in self._usable]  # equal for interchangeable pods
         self._eligible = [topology.eligible(spec, term, self._terms) for term in self._terms]
@@ -67,19 +67,19 @@ class Scheduling:
     def obstacles(self) -> Iterator[Obstacle]:
         """Recreates each pod, drains each node and loses each zone. Then drains further nodes, as an upgrade does."""
         rules = [(t.key, t.is_constraint, t.selects_self, t.max_skew, t.min_domains, t.honors) for t in self._terms]
-        case, found = (*rules, *self._kinds, self._shape(self._start)), False
-        placements, seen = [self._start], {self._shape(self._start)}
+        case, is_blocked = (*rules, *self._kinds, self._shape(self._start)), False
+        placements, visited = [self._start], {self._shape(self._start)}
         for placement in placements if case not in self._harmless else ():
             for key, event, down, moved in self._events(placement):
                 ends = self._schedule(tuple("" if n in moved else at for n, at in enumerate(placement)), down)
                 for obstacle in self._judge(key, event, down, ends, is_first=placement is self._start):
-                    found = True
+                    is_blocked = True
                     yield obstacle
                 for end in ends if key == HOST and self._has_choice else ():
-                    if len(placements) < MAX_PLACEMENTS and (shape := self._shape(end)) not in seen:
-                        seen.add(shape)
+                    if len(placements) < MAX_PLACEMENTS and (shape := self._shape(end)) not in visited:
+                        visited.add(shape)
                         placements.append(end)
-        if not found:
+        if not is_blocked:
             self._harmless.add(case)
 
     def _events(self, placement: Placement) -> Iterator[tuple[str, str, set[str], Collection[int]]]:
@@ -96,11 +96,12 @@ class Scheduling:
 
     def _schedule(self, start: Placement, down: set[str]) -> list[Placement]:
         """The placements in which no further pod can be scheduled; empty if there are too many to follow."""
-        ends, stack, seen = [], [start], set()
-        while stack and (len(seen) * len(self._nodes) < MAX_WORK or not self._has_choice):
-            if (shape := self._shape(placement := stack.pop())) in seen:
+        visited: set[Hashable] = set()
+        ends, stack = [], [start]
+        while stack and (len(visited) * len(self._nodes) < MAX_WORK or not self._has_choice):
+            if (shape := self._shape(placement := stack.pop())) in visited:
                 continue
-            seen.add(shape)
+            visited.add(shape)
             refused = down.union(*self._refused(placement, down))
             nodes = self._distinct(placement, refused)
             pods = {self._kinds[pod]: pod for pod, node in enumerate(placement) if not node}.values()

@@ -230,10 +230,10 @@ def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart:
 
 def _could_block(topology: Topology, workload: Workload, key: str) -> bool:
     """Whether a new required constraint could conflict with the others. One over nodes comes with one over zones."""
-    own = {"nodeTaintsPolicy": "Honor", "labelSelector": {"matchLabels": workload.labels}}
+    constraint = {"nodeTaintsPolicy": "Honor", "labelSelector": {"matchLabels": workload.labels}}
     kept = {t.key: t.obj | {"nodeTaintsPolicy": "Honor"} for t in terms_of(workload) if t.is_constraint and t.hard}
-    zones = {ZONE: own | {"topologyKey": ZONE}} if topology.zoned else {}
-    return spreading.blocks(topology, workload, [*(zones | kept | {key: own | {"topologyKey": key}}).values()])
+    zones = {ZONE: constraint | {"topologyKey": ZONE}} if topology.zoned else {}
+    return spreading.blocks(topology, workload, [*(zones | kept | {key: constraint | {"topologyKey": key}}).values()])
 
 
 def _labeling(topology: Topology, workload: Workload, key: str) -> Iterator[str]:

@@ -109,8 +109,8 @@ class Topology:
     def usable(self, spec: Object, volumes: list[Volume]) -> frozenset[str]:
         """The ready, schedulable nodes that accept a pod spec and can mount the volumes."""
         nodes = self.matching(spec).difference(node["metadata"]["name"] for node in self.inventory.resting)
-        named = [{spec["nodeName"]}] if spec.get("nodeName") else []
-        return nodes.intersection(*named, *(self.matching(volume.affinity, taints=False) for volume in volumes))
+        assigned = [{spec["nodeName"]}] if spec.get("nodeName") else []
+        return nodes.intersection(*assigned, *(self.matching(volume.affinity, taints=False) for volume in volumes))
 
     def eligible(self, spec: Object, term: Term, terms: list[Term]) -> frozenset[str]:
         """The nodes whose pods one of a pod's required ``terms`` counts (``calPreFilterState``)."""
@@ -151,8 +151,8 @@ class Topology:
             ]
         if ports := set(workload.host_ports):
             pods += [pod for pod in inventory.pods if ports.intersection(Workload(pod, pod).host_ports)]
-        own = set(map(id, inventory.pods_of(workload)))
-        return [pod for pod in pods if not (id(pod) in own or is_terminated(pod) or is_being_deleted(pod))]
+        its_pods = set(map(id, inventory.pods_of(workload)))
+        return [pod for pod in pods if not (id(pod) in its_pods or is_terminated(pod) or is_being_deleted(pod))]
 
     def canonical_key(self, key: str) -> str:
         """`ZONE` for a label that divides the nodes into the same zones, such as that of a CSI driver; else the key."""

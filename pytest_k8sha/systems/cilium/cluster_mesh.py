@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.extension import FieldPath, Finding, ObjectRef, annotations_of, lint_rule, redact_text, value_at
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
@@ -95,7 +94,7 @@ def member_of(read: Reader) -> Member | None:
 
 def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
     """``cluster`` is the name of ``other`` in the run."""
-    name = Subject(f"identity, compared with cluster {cluster}", ObjectRef.for_name(cluster, "Cluster"))
+    name, ref = f"identity, compared with cluster {cluster}", ObjectRef.for_name(cluster, "Cluster")
     remedy = "rebuild one cluster, or change it and restart all its pods"
     for attribute, code, is_equal in (
         ("ID", "same-id", local.id == other.id),
@@ -103,11 +102,13 @@ def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
     ):
         if is_equal:
             observation = f"both clusters have the {attribute} {local.id if attribute == 'ID' else local.name}"
-            return Finding.failed(name, observation, remedy=remedy, code=code)
+            return Finding.failed(name, observation, remedy=remedy, code=code, about=ref)
     if local.limit != other.limit:
         observation = f"max-connected-clusters is {local.limit} here and {other.limit} there, so they do not connect"
-        return Finding.failed(name, observation, remedy="rebuild one cluster with the same value", code="limits-differ")
-    return Finding.passed(name, f"{local.name} has the ID {local.id}, and {other.name} has {other.id}")
+        return Finding.failed(
+            name, observation, remedy="rebuild one cluster with the same value", code="limits-differ", about=ref
+        )
+    return Finding.passed(name, f"{local.name} has the ID {local.id}, and {other.name} has {other.id}", about=ref)
 
 
 def compare_service(service: Object, remote: Mapping[str, Sequence[Object]], *, complete: bool) -> Finding:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
-from pytest_k8sha.clusters.kube.objects import annotations_of
-from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, labels_of
+from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of, labels_of
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.systems.karpenter.node_pools import (

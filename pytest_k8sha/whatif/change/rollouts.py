@@ -81,10 +81,10 @@ def _updated(key: Key, before: State, after: State) -> Iterator[Effect]:
     obj = after.objects[key]
     if value_at(obj, "spec.template") == value_at(before.objects[key], "spec.template"):
         return
-    held, needed = ({c for r in state.replicas.get(str(key), ()) for c in r.claims} for state in (before, after))
+    attached, needed = ({c for r in state.replicas.get(str(key), ()) for c in r.claims} for state in (before, after))
     if settling.is_manual(obj):
         yield unknown(key, "its new template was not tried, because it is paused or uses the OnDelete strategy")
-    elif held & needed and (finding := after.updates.get(str(key))) and finding.code == "surge-pod-blocked:volume":
+    elif attached & needed and (finding := after.updates.get(str(key))) and finding.code == "surge-pod-blocked:volume":
         text = f"its rollout cannot finish: {finding.seen}"  # it does on the copy, which attaches no volumes
         yield harmful(key, text, "rollout-stuck:volume")._replace(remedy=_RECREATE)
 

@@ -222,7 +222,7 @@ def fields(schema: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     def alternatives(node: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
         if "$ref" in node:
             yield from alternatives(schema["$defs"][node["$ref"].rpartition("/")[2]])
-        elif "anyOf" in node or "oneOf" in node:
+        elif ("anyOf" in node or "oneOf" in node) and "properties" not in node:  # else they only combine its keys
             for one in node.get("anyOf") or node["oneOf"]:
                 yield from alternatives(one)
         else:

@@ -33,7 +33,7 @@ OFFLINE = re.compile(
 )
 """Commands that contact no cluster."""
 UNAVAILABLE = re.compile(
-    r"history s3://|--pdf|lint -$|--head HEX|accept [0-9a-f]{12}|^k8sha verify evidence |memcached"
+    r"history s3://|--pdf|lint -$|--head HEX|accept [0-9a-f]{8}|^k8sha verify evidence |memcached"
     r"|--write-kubeconfig"
 )
 """They need a cluster, a bucket, a browser, another program's output, a particular record, or a package."""

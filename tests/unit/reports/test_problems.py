@@ -90,12 +90,13 @@ def test_three_teams_get_a_short_list_in_the_order_of_consequence() -> None:
     grouped = problems(recorded())
     entries = todo_list(grouped)
     assert (sum(len(problem.findings) for problem in grouped), len(entries)) == (124, 16)
-    assert [entry.title for entry in entries[:6]] == [
+    assert [entry.title for entry in entries[:7]] == [
         "Service analytics/dashboard selects no pods",
         "Namespaces analytics, payments and shop lack a default-deny NetworkPolicy",
         "ClusterRoleBinding analytics-admin gives a tenant more access than it should have",
         "Namespaces analytics, payments and shop do not fully apply Pod Security",
         "payments/api blocks every node drain",
+        "payments/redis and analytics/etl have a single replica",
         "shop/search has a single replica, so its budget blocks every node drain",
     ]
     assert all(entry.why and entry.problems[0].remedy for entry in entries)

@@ -28,7 +28,7 @@ from pytest_k8sha.rules.tenancy.rbac_public import (
     subjects_of,
 )
 from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION
-from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.rules.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -149,7 +149,8 @@ class BindingFixes:
         namespace = _account(subject)[0]
         if not namespace:  # a person who administers the cluster may be an operator who also works in a tenant
             return len(owners(self._tenants, subject)) == 1 and not cluster_admin
-        is_of_team = owners(self._tenants, subject) or (account_namespace(subject) and namespace not in self._platform)
+        is_shared = is_add_on(namespace) or namespace in self._platform
+        is_of_team = owners(self._tenants, subject) or (account_namespace(subject) and not is_shared)
         return bool(is_of_team) and not is_system(namespace) and self._token_users(subject) == []
 
     def _token_users(self, subject: str) -> list[str] | None:

@@ -27,10 +27,10 @@ def rejections(owner: object, pod: Object, nodes: Iterable[Object]) -> Iterator[
             reason = f"container {container['name']} has runAsNonRoot: true and runAsUser: 0"
             yield rejected(f"kubelet-rejects:root:{container['name']}", reason, "set a runAsUser other than 0")
     if system := value_at(spec, "os.name") or labels_of(pod).get(_OS):
-        others = [labels_of(node).get(_OS, system) != system for node in nodes]
-        if any(others):
-            reason = f"it needs {system}, and {sum(others)} of its {len(others)} nodes run another operating system"
-            yield rejected("kubelet-rejects:os", reason, f"add {system} nodes, and select them", certain=all(others))
+        differs = [labels_of(node).get(_OS, system) != system for node in nodes]
+        if any(differs):
+            reason = f"it needs {system}, and {sum(differs)} of its {len(differs)} nodes run another operating system"
+            yield rejected("kubelet-rejects:os", reason, f"add {system} nodes, and select them", certain=all(differs))
     for name in (sysctl["name"].replace("/", ".") for sysctl in context.get("sysctls") or ()):
         code = f"kubelet-rejects:sysctl:{name}"
         if not name.startswith(_NAMESPACED_SYSCTLS) or spec.get("hostNetwork" if name[:4] == "net." else "hostIPC"):

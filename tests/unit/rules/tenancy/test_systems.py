@@ -17,7 +17,7 @@ from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnections
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
 
-ADD_ONS = """default argocd flux-system ingress-nginx traefik monitoring logging velero external-secrets external-dns
+ADD_ONS = """argocd flux-system ingress-nginx traefik monitoring logging velero external-secrets external-dns
 minio capsule-system hnc-system vault keda knative-serving istio-ingress cattle-system fleet-local calico-apiserver
 tekton-pipelines gke-tools"""
 
@@ -29,6 +29,7 @@ def earlier(module: str, name: str) -> Any:
 @pytest.mark.parametrize(("names", "expected"), [(ADD_ONS, True), ("shop argocd-apps my-istio-system istio", False)])
 def test_add_ons_are_recognised_by_their_whole_name(names: str, expected: bool) -> None:
     pattern = earlier("tenancy.namespace_owners", "ADD_ONS")
+    assert pattern.fullmatch("default")
     for name in names.split():
         assert namespace_owners.is_add_on(name) is bool(pattern.fullmatch(name)) is expected, name
 
