@@ -113,8 +113,11 @@ class Inventory(Contents):
         """The numbers and names of the pods' ports that only serve metrics or probes."""
         observed: set[Any] = set()
         served: set[Any] = set()
+        # An application such as order-metrics gives its own name to the Service for its clients.
+        is_namesake = _METRICS_SERVICE.search(workload.name) and not singletons.exemption(workload.pod)
+        has_clients = is_namesake or may_keep_data(workload)
         for service in self.services_of(workload):
-            for_metrics = _METRICS_SERVICE.search(service["metadata"]["name"]) and not may_keep_data(workload)
+            for_metrics = _METRICS_SERVICE.search(service["metadata"]["name"]) and not has_clients
             for port in value_at(service, "spec.ports") or []:
                 (observed if for_metrics or _is_monitoring_port(port) else served).add(_target(port))
         for container in workload.containers:

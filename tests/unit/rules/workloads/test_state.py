@@ -122,6 +122,15 @@ def test_only_requests_need_a_delay_and_probes(
     assert bool(bad(container_probes.probes(objects))) is probed
 
 
+@pytest.mark.parametrize(("name", "reported"), [("order", False), ("order-metrics", True)])
+def test_a_service_with_the_name_of_its_workload_has_clients(name: str, reported: bool) -> None:
+    """A name that ends with -metrics does not make the application a worker."""
+    subject = web(replicas=1)
+    subject.obj["metadata"]["name"] = name
+    objects = inventory(subject, services=[service("order-metrics")])
+    assert bool(bad(references.replicas(objects, 2))) is reported
+
+
 @pytest.mark.parametrize(("image", "reported"), [("controller:1", False), ("redis:7", True)])
 def test_a_single_pod_without_its_headless_service(image: str, reported: bool) -> None:
     """Only a database has clients that need it."""
