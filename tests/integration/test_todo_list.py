@@ -32,11 +32,11 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
     "startup": (
         15,
         [
+            "prod/postgres has a single replica: clients cannot reach the data when one node is drained or lost",
             "Service prod/admin selects no pods",
             "Namespace prod lacks a default-deny NetworkPolicy",
             "Namespace prod does not fully apply Pod Security",
             "prod/backend blocks every node drain",
-            "prod/postgres, prod/redis and 2 more have a single replica",
         ],
     ),
     "platform": (

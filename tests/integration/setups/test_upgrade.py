@@ -13,6 +13,9 @@ from pytest_k8sha.reports.model import Result
 from tests.integration.setups.lab import Lab
 from tests.unit.compat.upgrade import UPGRADE, unpack
 
+WITHDRAWN = {("AVL-WRK-003", "StatefulSet shop/db container db", "missing-prestop")}
+"""A wrong finding of the stored record: a database needs no preStop sleep."""
+
 
 def identities(results: list[Result]) -> set[tuple[str, str, str]]:
     return {(o.check, o.name, o.code) for result in results for o in of_result(result, foreign=True)}
@@ -38,7 +41,8 @@ def test_codes_and_names_do_not_change(lab: Lab, tmp_path: Path) -> None:
     options = f",ceiling=rehearse,uid={lab.cluster.capabilities.uid},tenants=existing:{UPGRADE / 'tenants.yaml'}"
     results = lab.run(*(result.name for result in stored), options=options)
     shortened = {identity for identity in identities(stored) if is_shortened(identity[2])}
-    assert identities(stored) - identities(list(results.values())) == shortened  # codes now list every resource
+    # Codes now list every resource.
+    assert identities(stored) - identities(list(results.values())) == shortened | WITHDRAWN
     before, now = ([o for r in run for o in of_result(r, foreign=True)] for run in (stored, results.values()))
     matches = match([replace(o, cluster=before[0].cluster) for o in now], [o for o in before if is_shortened(o.code)])
     assert {(o.check, o.name, o.code) for matched in matches.values() for o in matched} == shortened

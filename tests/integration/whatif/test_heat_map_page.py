@@ -29,6 +29,5 @@ def test_all_columns_of_a_large_cluster_fit_on_paper(visit: Visitor, tmp_path: P
     width = 718  # A4 without its margins
     page = visit(make([], tmp_path, model=large()), size=(width, 1000), scripts=False)
     page.emulate_media(media="print")
-    box = page.locator(".wi-map").bounding_box()
-    assert box
-    assert box["x"] + box["width"] <= width
+    boxes = [table.bounding_box() for table in page.locator(".wi-map").all()]
+    assert [box and box["x"] + box["width"] <= width for box in boxes] == [True, True], "the worst rows, and the rest"
