@@ -91,7 +91,8 @@ def test_real_custom_resources_are_copied_and_rehearsed_without_secrets(definiti
     assert not leaks(home.base)
     assert not re.search(r"\b97531\b", file.read_text())
     (drain,) = (r for r in reports.load([home.work / "out/record.jsonl"]).results if r.check == "AVL-WIF-003")
-    assert {f.subject for f in drain.findings if f.code == "eviction-blocked"} == {"PodDisruptionBudget shop/kafka"}
+    blocking = {f.subject for f in drain.findings if f.is_failed and f.code == "eviction-blocked"}
+    assert blocking == {"PodDisruptionBudget shop/kafka"}
 
     with provider.temporary_twin(snapshot_file.load(file), journal) as state:
         twin, about = opened(state), provider.about(state)
