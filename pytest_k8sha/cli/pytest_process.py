@@ -131,7 +131,7 @@ def command_line(folder: Path, chosen: Selection) -> list[str]:
         *([] if installed else ["-p", "pytest_k8sha.plugin"]),
         *config_args,
         *root,
-        *[f"--deselect={os.path.relpath(node, chosen.root)}" for node in chosen.skipped],
+        *[f"--deselect={os.path.relpath(node, chosen.root)}[" for node in chosen.skipped],  # pytest compares prefixes
         *chosen.paths,
     ]
 

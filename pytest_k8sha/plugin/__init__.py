@@ -114,6 +114,15 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         generate(metafunc)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """pytest deselects by prefix, so ``--skip`` passes ``NODE[``. This applies it to a test without parameters."""
+    prefixes = set(config.getoption("deselect") or ())
+    if skipped := [item for item in items if f"{item.nodeid}[" in prefixes]:
+        config.hook.pytest_deselected(items=skipped)
+        items[:] = [item for item in items if item not in skipped]
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
     """Called by xdist in its controller, for each worker."""
