@@ -91,13 +91,13 @@ def accept(
 
 def _finding(reference: str, model: ReportModel) -> Offender | None:
     """Returns the finding with this id, or the only finding of this check. Raises `UsageError`."""
-    from pytest_k8sha.reports.findings import all_inconclusive_subjects, identify, offenders
+    from pytest_k8sha.reports.findings import all_inconclusive_subjects, identify, index, offenders
 
-    matching = {
-        o.id: o
+    matching = index(
+        o
         for o in offenders(model)
         if reference in {o.id, o.check, identify(o.check, o.cluster, o.name, o.cause)}  # its id without a cause code
-    }
+    )
     matching = matching or {o.id: o for o in all_inconclusive_subjects(model) if reference in {o.id, o.check}}
     if len(matching) > 1:
         ids = " ".join(list(matching)[:LISTED])
@@ -140,10 +140,10 @@ def _for_problems(reference: str, model: ReportModel, terms: dict[str, Any]) -> 
 
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:
+    from pytest_k8sha.reports.findings import index
     from pytest_k8sha.reports.model import severity_rank
 
-    unique = {offender.id: offender for offender in findings}.values()
-    findings = sorted(unique, key=lambda o: (-severity_rank(o.severity), o.check, o.cluster))
+    findings = sorted(index(findings).values(), key=lambda o: (-severity_rank(o.severity), o.check, o.cluster))
     if as_json:
         console.dump([asdict(offender) for offender in findings])
         return

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Literal
 from pytest_k8sha.reports.compare import Key, continued
 from pytest_k8sha.reports.fault_table.evidence import moment
 from pytest_k8sha.reports.fault_table.trials import TRIALS
-from pytest_k8sha.reports.findings import Offender, foreign_clusters
+from pytest_k8sha.reports.findings import Offender, foreign_clusters, index
 from pytest_k8sha.reports.findings import match as match_findings
 from pytest_k8sha.reports.history.reevaluation import Reevaluation
 from pytest_k8sha.reports.model import SEVERITIES, ReportModel, severity_rank
@@ -92,6 +92,8 @@ class _Tonight:
     appeared: dict[tuple[str, str], list[Offender]] = field(default_factory=dict)
     """The findings that were not open before, by cluster and object."""
     trials_only: bool = False
+    shared: set[str] = field(default_factory=set)
+    """The ids of findings that several problems have, as equal bindings do. Each of them can be fixed on its own."""
 
 
 class Tracker:
@@ -110,9 +112,12 @@ class Tracker:
         """Adds a night. A run of trials alone is not a night: it changes only the findings of its checks."""
         evaluation = Reevaluation(model)
         current = {(evaluation.identities.get(p.cluster, ""), p.id): p for p in problems(model)}
-        findings = {(uid, f.id): (f, problem) for (uid, _), problem in current.items() for f in problem.findings}
+        listed = [((uid, f.id), f, problem) for (uid, _), problem in current.items() for f in problem.findings]
+        by_id = index(f for _, f, _ in listed)
+        findings = {key: (f, problem) for key, f, problem in listed if f is by_id[f.id]}
+        shared = {f.id for key, f, problem in listed if problem is not findings[key][1]}
         trials_only = bool(model.results) and all(r.impact == "disrupt" or r.check in TRIALS for r in model.results)
-        tonight = _Tonight(time, evaluation, current, findings, trials_only=trials_only)
+        tonight = _Tonight(time, evaluation, current, findings, trials_only=trials_only, shared=shared)
         self._rename(tonight, {run.tool_version for run in model.runs} - {""})
         earlier = {(case.uid, id_): f for case in self.open.values() for id_, f in case.findings.items()}
         for key in findings.keys() - earlier.keys():
@@ -159,18 +164,19 @@ class Tracker:
         """Continues the cases whose findings have other ids tonight: they narrowed, or had no cause codes."""
         upgraded = bool(versions and self._versions) and versions != self._versions
         self._versions = versions or self._versions
-        old = {
-            id_: (case, finding)
+        candidates = [
+            (case, finding)
             for case in self.open.values()
             if tonight.evaluation.identities.get(case.cluster) == case.uid
             for id_, finding in case.findings.items()
             if (case.uid, id_) not in tonight.findings or finding.offender.targets  # a part of it can split off
-        }
-        if not old:
+        ]
+        if not candidates:
             return
+        offenders = index(finding.offender for _, finding in candidates)
+        old = {f.offender.id: (case, f) for case, f in candidates if f.offender is offenders[f.offender.id]}
         ids = {id_ for case in self.open.values() for id_ in case.findings}
         new = {id_: offender for (_, id_), (offender, _) in tonight.findings.items() if id_ not in ids}
-        offenders = {id_: finding.offender for id_, (_, finding) in old.items()}
         pairs = [(id_, o.id) for id_, olds in match_findings(new.values(), offenders.values()).items() for o in olds]
         if upgraded:
             since, _ = continued(new, offenders, upgraded=True)
@@ -218,7 +224,8 @@ class Tracker:
         elif case.severity in SEVERITIES[: SEVERITIES.index(case.first_severity)]:
             case.state, case.reason = "worse", f"its severity was {case.first_severity or 'unrated'}"
         else:
-            case.worse = _growth(problem, before) if case.findings.keys() != before.keys() else case.worse
+            gained = [offender for offender in problem.findings if (case.uid, offender.id) not in earlier]
+            case.worse = _growth(gained, before) if case.findings.keys() != before.keys() else case.worse
             case.state, case.reason = ("worse", case.worse) if case.worse else ("open", "")
 
     def _confirm(
@@ -226,7 +233,7 @@ class Tracker:
     ) -> None:
         case.title, case.object, case.namespace = problem.title, problem.object, problem.namespace
         case.team, case.cause = problem.team, problem.cause
-        case.causes.add(problem.findings[0].id)
+        case.causes = {*case.causes, problem.findings[0].id} - tonight.shared
         for offender in problem.findings:
             finding = earlier.get((case.uid, offender.id)) or self._start(tonight, case.uid, offender)
             result = tonight.evaluation.results[offender.check, offender.cluster][0]
@@ -275,7 +282,7 @@ def _hidden(case: Case, finding: OpenFinding, tonight: _Tonight, *, confirmed: b
     return ""
 
 
-def _growth(problem: Problem, before: dict[str, OpenFinding]) -> str:
+def _growth(gained: list[Offender], before: dict[str, OpenFinding]) -> str:
     """Describes the findings that a problem has gained. Fewer values in a cause code are not a gain."""
     if not before:
         return ""
@@ -283,7 +290,7 @@ def _growth(problem: Problem, before: dict[str, OpenFinding]) -> str:
     for finding in before.values():
         cause, _, listed = finding.offender.code.partition(":")
         values.setdefault((finding.offender.check, finding.offender.name, cause), set()).update(listed.split(","))
-    for offender in problem.findings:
+    for offender in gained:
         cause, _, listed = offender.code.partition(":")
         earlier = values.get((offender.check, offender.name, cause))
         if earlier is None or (not listed.isdigit() and not earlier.issuperset(listed.split(","))):

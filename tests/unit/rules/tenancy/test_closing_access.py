@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import random
 from copy import deepcopy
 from datetime import date, timedelta
 
 import pytest
+from click.testing import CliRunner
 
+from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import load
@@ -240,13 +243,16 @@ def test_restricting_the_egress_of_one_source_is_neither_new_nor_worse(tmp_path)
     assert states_in_history(tmp_path, before, now) == {("open", False)}
 
 
+def record_of(store, day, run):
+    results = [result(check, *(f.as_dict() for f in listed), suite="tenancy") for check, listed in run.items()]
+    return night(store, day, results)
+
+
 def states_in_history(store, *runs):
     """Returns the state of each open problem after these nights, and whether it appeared after the first."""
     tracker = Tracker()
     for day, run in enumerate(runs):
-        findings = [finding.as_dict() for finding in run["TEN-NET-015"]]
-        path = night(store, day, [result("TEN-NET-015", *findings, suite="tenancy")])
-        tracker.add(f"n{day}", START + timedelta(days=day), load([path]))
+        tracker.add(f"n{day}", START + timedelta(days=day), load([record_of(store, day, run)]))
     return {(case.state, case.new) for case in tracker.open.values()}
 
 
@@ -256,3 +262,33 @@ def test_a_rule_for_a_pod_that_was_not_isolated_is_neither_new_nor_worse(tmp_pat
     before, now = network([])[0], network([web])[0]
     assert reported(before, now) == ([], [])
     assert states_in_history(tmp_path, before, now) == {("open", False)}
+
+
+def reviewed(objects):
+    return {"TEN-ACC-001": World(objects, seeded(0)).findings()["TEN-ACC-001"]}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_removing_permissions_never_makes_a_problem_worse_or_keeps_it_open(seed, tmp_path):
+    """Bindings that grant the same access have findings with the same id."""
+    rng = seeded(seed)
+    steps = [generated(rng)]
+    for _ in range(2):
+        steps.append(closed(steps[-1], rng))
+    assert states_in_history(tmp_path, *map(reviewed, steps)) <= {("open", False)}
+
+
+def test_accepting_the_finding_of_two_equal_bindings_covers_the_cluster_wide_one_alone(tmp_path, monkeypatch):
+    def k8sha_accept(record, *arguments):
+        done = CliRunner().invoke(app, ["accept", f"--record={record}", "--json", *arguments])
+        assert done.exit_code == 0, done.output
+        return json.loads(done.stdout)
+
+    monkeypatch.chdir(tmp_path)
+    kept = [role("reader", ["get"], ["secrets"]), binding("Group bank", "reader")]
+    equal = [binding("Group bank", "reader", team) for team in ("shop", "lab")]
+    before, now = record_of(tmp_path, 0, reviewed([*kept, *equal])), record_of(tmp_path, 1, reviewed(kept))
+    listed = k8sha_accept(before)
+    assert all("ClusterRoleBinding" in finding["seen"] for finding in listed)
+    k8sha_accept(before, *(finding["id"] for finding in listed), "--until=2999-01-01", "--reason=known")
+    assert k8sha_accept(now) == []
