@@ -42,12 +42,12 @@ class Effect(NamedTuple):
         )
 
 
-def harmful(subject: object, text: str, code: str, *, unless: str = "") -> Effect:
+def harmful(subject: object, text: str, code: str, *, unless: str = "", remedy: str = "") -> Effect:
     """With ``unless``, something that the copy cannot know may prevent the harm."""
     if unless:
-        return unknown(subject, f"{text}; {unless}")
+        return unknown(subject, f"{text}; {unless}")._replace(remedy=remedy)
     ref = ref_of(subject)
-    return Effect(Subject(subject), text, Verdict.FAILED, code, ref.namespace if ref else "")
+    return Effect(Subject(subject), text, Verdict.FAILED, code, ref.namespace if ref else "", remedy)
 
 
 def unknown(subject: object, text: str) -> Effect:

@@ -31,6 +31,8 @@ _RESOURCES = {
     "RuntimeClass": "runtimeclasses.node.k8s.io",
 }
 _RECREATE = "stop the old pods first, which is a short outage: set spec.strategy.type: Recreate, without rollingUpdate"
+_ADMIT = "change the pod template so that admission accepts it, or first relax the quota or policy that rejects it"
+_PREEMPTED = "add nodes first, or give the new pods no higher priority than the running ones"
 
 
 def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
@@ -42,14 +44,16 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
             text = "its rollout cannot finish" if key in rehearsal.changed else "its pods are not replaced"
             was_ready = all(replica.ready for replica in before.replicas.get(str(key), ()))
             unless = _remediation(after, str(key), reason) if was_ready else "the cause may be older than the change"
-            effect = harmful(key, f"{text}: {reason}", "rollout-stuck", unless=unless)
-            yield effect._replace(remedy=_remedy(before, after, str(key), reason))
+            remedy = _remedy(before, after, str(key), reason)
+            yield harmful(key, f"{text}: {reason}", "rollout-stuck", unless=unless, remedy=remedy)
     for workload, replicas in before.replicas.items():
         if count := sum(replica.pod["metadata"]["uid"] in rehearsal.preempted for replica in replicas):
             text = f"its pods are preempted by pods of a higher priority ({count} of {len(replicas)})"
-            yield Effect(workload, text) if workload in placeholders else harmful(workload, text, "preempted")
+            effect = harmful(workload, text, "preempted", remedy=_PREEMPTED)
+            yield Effect(workload, text) if workload in placeholders else effect
     for workload in sorted(after.rejections.keys() - before.rejections.keys() - set(map(str, rehearsal.stuck))):
-        yield harmful(workload, f"its pods would not be replaced: {after.rejections[workload]}", "pod-rejected")
+        text = f"its pods would not be replaced: {after.rejections[workload]}"
+        yield harmful(workload, text, "pod-rejected", remedy=_ADMIT)
     for key in sorted(key for key in rehearsal.changed & after.objects.keys() if key.group in {"apps", "batch"}):
         if key.group == "apps" and key in before.objects:
             yield from _updated(key, before, after)
@@ -76,8 +80,8 @@ def _pull_secrets(rehearsal: Rehearsal) -> Iterator[Effect]:
 def _updated(key: Key, before: State, after: State) -> Iterator[Effect]:
     old, new = (sum(replica.ready for replica in state.replicas.get(str(key), ())) for state in (before, after))
     if old != new:
-        text = f"{old} → {new} ready replicas"
-        yield Effect(Subject(key), text) if new else harmful(key, text, "no-replicas")
+        text, remedy = f"{old} → {new} ready replicas", "keep a replica that can start, or accept that it stops"
+        yield Effect(Subject(key), text) if new else harmful(key, text, "no-replicas", remedy=remedy)
     obj = after.objects[key]
     if value_at(obj, "spec.template") == value_at(before.objects[key], "spec.template"):
         return
@@ -86,7 +90,7 @@ def _updated(key: Key, before: State, after: State) -> Iterator[Effect]:
         yield unknown(key, "its new template was not tried, because it is paused or uses the OnDelete strategy")
     elif attached & needed and (finding := after.updates.get(str(key))) and finding.code == "surge-pod-blocked:volume":
         text = f"its rollout cannot finish: {finding.seen}"  # it does on the copy, which attaches no volumes
-        yield harmful(key, text, "rollout-stuck:volume")._replace(remedy=_RECREATE)
+        yield harmful(key, text, "rollout-stuck:volume", remedy=_RECREATE)
 
 
 def _rejections(key: Key, state: State) -> set[Finding]:
@@ -100,7 +104,7 @@ def _rejections(key: Key, state: State) -> set[Finding]:
 def _remedy(before: State, after: State, workload: str, reason: str) -> str:
     """To stop an old pod first is safe only if the old pods were in the way before the change too."""
     if not (pending := next((replica for replica in after.replicas.get(workload, ()) if not replica.node), None)):
-        return ""
+        return _ADMIT if all(replica.ready for replica in before.replicas.get(workload, ())) else ""
     cause = unschedulable.explain(after.source, pending, reason, set())
     remedy, code = cause.remedy or REMEDIES[cause.code], f"surge-pod-blocked:{cause.code.removeprefix('pod-')}"
     is_own = all((finding := state.updates.get(workload)) and finding.code == code for state in (before, after))
@@ -140,7 +144,10 @@ def _references(rehearsal: Rehearsal) -> Iterator[Effect]:
             origin = next((Key.of(resource) for resource in resources if may_generate(resource, target, obj)), None)
             unless = f"the operator of {origin} may create it" if origin else ""
             code = f"missing-reference:{':'.join(filter(None, reference))}"
-            yield harmful(workload, f"a new pod would not start: {target} {problem}", code, unless=unless)
+            remedy = f"provide {target} before the change or with it, or remove the reference from the pod template"
+            yield harmful(
+                workload, f"a new pod would not start: {target} {problem}", code, unless=unless, remedy=remedy
+            )
 
 
 def _required(state: State, changed: Collection[Key] = ()) -> Iterator[tuple[str, Key, Reference]]:

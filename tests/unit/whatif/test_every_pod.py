@@ -217,3 +217,14 @@ def test_a_workload_that_the_kubelet_rejects_would_not_start_again(name, status,
     setup = Setup(node("a"), *running({"status": status}, **sysctl(name)))
     results = list(setup.placement.matching(setup.pod))
     assert (results[0].verdict, *codes(results)) == expected
+
+
+def test_each_cause_that_stops_pods_has_its_own_remedy():
+    effects = changed(web(), web(serviceAccountName="absent"))
+    before, after = (State(snapshot(*owned(web(), "a")), Rules([])) for _ in range(2))
+    after.rejections[str(WEB)] = "a ResourceQuota rejects a new pod"
+    preempted = {replica.pod["metadata"]["uid"] for replica in before.replicas[str(WEB)]}
+    effects += rollouts.effects(Rehearsal(before, after, pruning.Pruning("", [], []), preempted=preempted))
+    remedies = {effect.code.partition(":")[0]: effect.remedy for effect in effects if effect.verdict == "failed"}
+    assert remedies.keys() == {"missing-reference", "pod-rejected", "preempted"}
+    assert len({*remedies.values()} - {""}) == len(remedies)
