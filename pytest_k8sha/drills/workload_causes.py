@@ -202,7 +202,7 @@ def _of_budgets(namespace: Namespace, pods: list[Object], nodes: Nodes) -> Itera
                 subject=f"PodDisruptionBudget {namespace.name}/{name_of(budget)}",
                 message=f"it allows no eviction from {listed(sorted(blocked))}: it requires "
                 f"{status.get('desiredHealthy')} healthy pods, and has {status.get('currentHealthy')}",
-                remedy="make the other replicas ready, add replicas, or relax the budget",
+                remedy="make the other replicas ready, or relax the budget",
             )
 
 

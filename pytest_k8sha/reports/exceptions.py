@@ -31,7 +31,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.plan_file import Date, Part
 from pytest_k8sha.core.yaml_io import models
-from pytest_k8sha.reports import legacy_findings, narrowing
+from pytest_k8sha.reports import exposure, legacy_findings, narrowing
 from pytest_k8sha.reports.coverage import Coverage
 from pytest_k8sha.reports.findings import (
     INCONCLUSIVE,
@@ -327,11 +327,13 @@ def _why_no_problem(rule: Rule, model: ReportModel, every: list[Problem]) -> str
     if any(rule.names(problem, problem.findings[0]) for problem in every):
         return "the problem has permissions, ports or other findings that it does not list: `k8sha accept` adds them"
     cause = cause_table().causes.get(rule.problem)
-    check = next(iter(cause.checks if cause else [finding.check for finding in rule.findings]), "").partition(" ")[0]
+    if not (cause or rule.findings):
+        return "there is no cause of this name: `k8sha findings` lists the causes"
+    check, _, code = next(iter(cause.checks if cause else [f.check for f in rule.findings]), "").partition(" ")
     results = [result for result in model.results if result.name == check and rule.cluster in {"", result.cluster}]
     if not Coverage(results).complete or any(result.selection or result.namespaces for result in results):
         return ""
-    return "the run found no such problem"
+    return "" if code in exposure.CODES else "the run found no such problem"  # only a filtered report has these
 
 
 def _why_unused(rule: Rule, model: ReportModel, applicable: list[Rule]) -> str:

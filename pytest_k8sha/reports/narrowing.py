@@ -81,10 +81,10 @@ def holder(claim: Claim) -> str:
 
 
 @lru_cache(maxsize=8192)
-def reads_secrets(name: str, code: str) -> bool:
-    """Whether a finding reports the permission to read any Secret."""
-    granted, verbs = _access(name, code).permissions, ("get", "list", "watch")
-    return any(each.includes(_Permission(verb, "secrets", name=each.name)) for each in granted for verb in verbs)
+def grants_any(name: str, code: str, listed: str) -> bool:
+    """Whether a finding reports one of the permissions in ``listed``, such as ``get,list secrets``, for any object."""
+    pairs = product(_access(name, code).permissions, _permissions(listed))
+    return any(granted.includes(other._replace(name=granted.name)) for granted, other in pairs)
 
 
 def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -> list[Claim]:

@@ -4,20 +4,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.reports import copies
+from pytest_k8sha.reports import copies, exposure
 from pytest_k8sha.reports.exceptions import Rule, covering
 from pytest_k8sha.reports.fault_table.table import Collector
 from pytest_k8sha.reports.history.model import DAY, Expiry, History, Point
 from pytest_k8sha.reports.history.reevaluation import COPY_OF
 from pytest_k8sha.reports.history.tracker import Case, Night, Tracker
-from pytest_k8sha.reports.model import ReportModel, severity_rank
+from pytest_k8sha.reports.model import ReportModel, Selection, severity_rank
 from pytest_k8sha.reports.owners import Owners
+from pytest_k8sha.reports.teams import narrow
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -66,6 +68,7 @@ def build(
     copy_notice = ""
     for night, model in sources.load():
         before_night()
+        _add_exposures(model, Selection.of(teams, namespaces))
         tracker.add(night.name, night.started, model)
         collector.add_run(model)
         copy_notice = copies.notice(model) or copy_notice
@@ -100,6 +103,14 @@ def build(
     if exceptions:
         _apply(history, *exceptions)
     return history
+
+
+def _add_exposures(model: ReportModel, selection: Selection) -> None:
+    """Adds the findings that only a filtered report has."""
+    for result in model.results:
+        if selection and result.check == exposure.CHECK:
+            [narrowed] = narrow(replace(model, results=[result]), selection).results
+            result.findings += tuple(finding for finding in narrowed.findings if finding.code in exposure.CODES)
 
 
 def _require(option: str, values: Sequence[str], allowed: set[str]) -> None:

@@ -85,16 +85,16 @@ class Outcome:
         return self._team_reports[team]
 
     def new_of(self, team: str = "") -> list[tuple[str, Offender]]:
-        """Returns all new findings, or those of a team. These include its Secrets that a new finding exposes."""
+        """Returns all new findings, or those of a team. These include what a new finding of others exposes."""
         new = [(cluster, offender) for cluster, offender in self.new if not team or offender.team == team]
         access = [offender for _, offender in self.new if offender.check == exposure.CHECK and offender.team != team]
         for warning in offenders(self.of_team(team)[0]) if team and access else ():
             exposed = (
                 other.cluster == warning.cluster
-                and exposure.exposes(other.name, other.code, other.related, warning.namespace)
+                and exposure.exposes(other.name, other.code, other.related, warning.namespace, warning.code)
                 for other in access
             )
-            if warning.code == exposure.CODE and not warning.accepted and any(exposed):
+            if not warning.accepted and any(exposed):
                 new.append((warning.cluster, warning))
         return new
 

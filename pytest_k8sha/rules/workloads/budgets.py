@@ -267,4 +267,5 @@ def _counted(budget: Object, owners: list[ObjectRef]) -> Finding:
             f"{result.seen}; {owner.get('kind')} {owner.get('name')} created it, and may move its pod before a drain"
         )
         return Finding.skipped(budget, reason, related=owners)
-    return result
+    remedy = "remove the budget and accept an outage at each drain, unless the pod's owner supports a second replica"
+    return replace(result, remedy=remedy) if result.is_failed and expected == 1 else result

@@ -10,6 +10,12 @@ from pytest_k8sha.rules.workloads import namespaces, operators, singletons, stat
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.workload import Workload
 
+ADD_REPLICAS = (
+    "Add replicas only where the pods keep no data and may run at the same time; a database needs replication with "
+    "failover."
+)
+"""For the remedy of a check, which must be right for any workload."""
+
 _CONTROLLER = re.compile(r"\b(controller|operator|scheduler|exporter)\b")
 _REPLICATED = re.compile(r"\b(ingress|traefik|kong|coredns|kube-dns|webhook|istiod|metrics-server)|gateway\b")
 """Matches the names of add-on components that are made to run several replicas."""

@@ -261,7 +261,11 @@ def placed(inventory: Inventory, workload: Workload, key: str) -> Counter[str]:
     remedy="Remove the node selector or volume that confines the pods. Then add a topologySpreadConstraint, and "
     "restart the pods one at a time so that the scheduler places them again.",
     controls=REDUNDANCY,
-    causes=[Cause("replicas-colocated"), Cause("no-ready-replica", code="no-ready-replica")],
+    causes=[
+        Cause("replicas-colocated"),
+        Cause("replicas-in-one-zone", code="replicas-colocated:zone"),
+        Cause("no-ready-replica", code="no-ready-replica"),
+    ],
     on_copy="configuration",
     needs_cluster="pods and nodes",
 )
@@ -303,12 +307,13 @@ def _check_placement(topology: Topology, workload: Workload, key: str) -> Findin
     severity="high",
     impact="observe",
     why="Nodes and zones fail, and the remaining replicas must carry the load until replacements are ready.",
-    remedy="Run more replicas, and spread them over nodes and zones.",
+    remedy=f"Spread the replicas over nodes and zones. {shared_claims.ADD_REPLICAS}",
     controls=REDUNDANCY,
     causes=[
         Cause("below-min-available", "loss", "{object} {keeps|keep} too few replicas when a node or zone is lost"),
         Cause("no-ready-replica", code="no-ready-replica"),
         Cause("replicas-colocated", code="no-replica-remains"),
+        Cause("replicas-in-one-zone", code="no-replica-remains:zone"),
     ],
     on_copy="configuration",
     needs_cluster="pods and nodes",

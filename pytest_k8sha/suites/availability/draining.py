@@ -16,6 +16,7 @@ from pytest_k8sha.faults.probes.state_recorder import PodState, StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
+from pytest_k8sha.rules.workloads.shared_claims import ADD_REPLICAS
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -114,7 +115,7 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
     severity="high",
     impact="disrupt",
     why="Every node upgrade drains nodes, so a service that loses requests to evictions loses them often.",
-    remedy="Run two or more replicas, with a preStop sleep and a termination grace period for in-flight requests.",
+    remedy=f"Set a preStop sleep and a termination grace period for in-flight requests. {ADD_REPLICAS}",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2"],
     causes=[

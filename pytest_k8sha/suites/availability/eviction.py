@@ -171,6 +171,6 @@ def _remedy(workload: Workload) -> str:
         owner = f"{operator['kind']} {operator['name']}"
         return f"run more ready replicas than its budget requires, or relax the budget; both are configured in {owner}"
     return (
-        "set spec.maxUnavailable: 1 in its PodDisruptionBudget, make it select all replicas, and run more replicas "
-        "than it requires; set spec.unhealthyPodEvictionPolicy: AlwaysAllow, so that a broken pod blocks no drain"
+        "set spec.maxUnavailable: 1 in its PodDisruptionBudget, and make it select all replicas (a single one is then "
+        "down during a drain); set spec.unhealthyPodEvictionPolicy: AlwaysAllow, so that a broken pod blocks no drain"
     )

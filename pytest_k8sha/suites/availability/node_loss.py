@@ -28,6 +28,7 @@ from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.faults.probes.transition import ObservedTransition, toleration
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
+from pytest_k8sha.rules.workloads.shared_claims import ADD_REPLICAS
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import choose_worker, require_workloads
 
@@ -115,8 +116,7 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
     impact="disrupt",
     why="A kubelet stops at each upgrade and may hang; the cluster then treats the node as lost and takes its pods"
     " out of service.",
-    remedy="Run two or more replicas, spread over nodes by a topologySpreadConstraint with whenUnsatisfiable: "
-    "DoNotSchedule.",
+    remedy=f"{ADD_REPLICAS} Spread them over nodes with a required topologySpreadConstraint.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],

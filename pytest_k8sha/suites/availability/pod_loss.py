@@ -18,6 +18,7 @@ from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready
+from pytest_k8sha.rules.workloads.shared_claims import ADD_REPLICAS
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import require_workloads
 
@@ -109,7 +110,7 @@ def confirmed_targets(judge: Judge, selected: Sequence[PodTarget], targets: Iter
     severity="high",
     impact="disrupt",
     why="Autoscalers, evictions and operators delete pods every day.",
-    remedy="Run two or more replicas, with a preStop sleep and a termination grace period for in-flight requests.",
+    remedy=f"Set a preStop sleep and a termination grace period for in-flight requests. {ADD_REPLICAS}",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("requests-lost-with-pod")],
@@ -126,8 +127,7 @@ def check_pod_deletion(
     severity="medium",
     impact="disrupt",
     why="A process that crashes or runs out of memory should cost a few requests, not the service.",
-    remedy="Run two or more replicas, with a short readiness probe period, so that the failed pod leaves the "
-    "Service quickly.",
+    remedy=f"Set a short readiness probe period, so that the failed pod leaves the Service quickly. {ADD_REPLICAS}",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[Cause("requests-lost-with-pod")],

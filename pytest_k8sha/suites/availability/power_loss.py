@@ -16,6 +16,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import failure_domains
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads.shared_claims import ADD_REPLICAS
 from pytest_k8sha.suites.availability import control_sets, zones
 from pytest_k8sha.suites.availability.draining import require_workloads
 from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
@@ -37,8 +38,7 @@ CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domain
     why=(
         "Cloud providers lose whole zones, and a service with all replicas in one zone is down until that zone is back."
     ),
-    remedy="Run two or more replicas, spread over zones by a topologySpreadConstraint with whenUnsatisfiable: "
-    "DoNotSchedule.",
+    remedy=f"{ADD_REPLICAS} Spread them over zones with a required topologySpreadConstraint.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
@@ -85,7 +85,7 @@ def check_node_rescheduling(
     requires=["faults:heartbeat", "zones>=2"],
     causes=[
         Cause("pods-not-replaced"),
-        Cause("replicas-colocated", code="single-zone"),
+        Cause("replicas-in-one-zone", code="single-zone"),
         Cause("replicas-colocated", code="single-node"),
     ],
 )

@@ -85,8 +85,7 @@ def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     "AVL-CHG-004",
     "Pods keep running and can start after the change",
     why="The API server accepts a workload whose pods cannot start, or start only by preempting other pods.",
-    remedy="Provide what the finding names before the change. For preempted pods, add nodes first, or give the new "
-    "pods no higher priority than the running ones.",
+    remedy="Do not deploy the change as it is. Each finding has the remedy for its cause.",
     causes=[Cause("change-stops-pods", "maintenance", "The change keeps pods of {object} from running")],
     on_copy="rehearsal",
 )
@@ -120,7 +119,7 @@ def judge_connections(judge: Judge, rehearsal: Rehearsal, namespace_teams: Mappi
     "AVL-CHG-006",
     "Workloads survive a zone loss and a drain as well as before the change",
     why="Fewer replicas, larger requests or a stricter budget show no symptom until nodes are lost or drained.",
-    remedy="Keep replicas and spare capacity in several zones, and more replicas than the budget requires.",
+    remedy="Keep the replicas and spare capacity in several zones, and let the budget allow one eviction.",
     causes=[
         Cause("change-needs-every-zone", "loss", "{object} {does|do} not survive the loss of a zone after the change"),
         Cause(

@@ -26,11 +26,8 @@ _check = partial(
     remedy="Each finding names what keeps the pods from being evicted or replaced.",
     controls=REDUNDANCY,
 )
-_OF_LOSSES = (
-    Cause("replicas-colocated", code="replicas-colocated"),
-    Cause("too-few-nodes", code="too-few-nodes"),
-    Cause("control-plane-lost", code="control-plane"),
-)
+_COLOCATED = "replicas-colocated"
+_OF_LOSSES = Cause("too-few-nodes", code="too-few-nodes"), Cause("control-plane-lost", code="control-plane")
 _STOPS = ("budget-not-counted", "replacement-not-ready", "unhealthy-pods", "autoscaler-blocked")
 _OF_DRAINS = (
     Cause("overlapping-budgets", code="overlapping-budgets"),
@@ -64,7 +61,11 @@ class Sweeps:
     "AVL-WIF-001",
     "Workloads recover from the loss of any zone",
     why="Volumes, node selectors and the free capacity of the other zones decide whether lost pods come back.",
-    causes=[Cause("lost-with-zone", "loss", "{object} {does|do} not recover from the loss of a zone"), *_OF_LOSSES],
+    causes=[
+        Cause("lost-with-zone", "loss", "{object} {does|do} not recover from the loss of a zone"),
+        Cause("replicas-in-one-zone", code=_COLOCATED),
+        *_OF_LOSSES,
+    ],
     on_copy="rehearsal",
 )
 def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
@@ -82,7 +83,7 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     "AVL-WIF-002",
     "Workloads recover from the loss of any node",
     why="A pod that fits on no other node runs without a symptom until its node fails.",
-    causes=[Cause("lost-with-node"), *_OF_LOSSES],
+    causes=[Cause("lost-with-node"), Cause("replicas-colocated", code=_COLOCATED), *_OF_LOSSES],
     on_copy="rehearsal",
 )
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
@@ -109,6 +110,7 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
     why="The remaining nodes must take all pods of a node pool or zone that fails or is retired.",
     causes=[
         Cause("lost-with-selected-nodes", "loss", "{object} {does|do} not recover without the selected nodes"),
+        Cause("replicas-on-selected-nodes", "loss", "The selected nodes run all replicas of {object}", code=_COLOCATED),
         *_OF_DRAINS,
         *_OF_LOSSES,
     ],

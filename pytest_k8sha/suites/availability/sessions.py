@@ -18,6 +18,7 @@ from pytest_k8sha.faults.probes.state_recorder import ClusterState, StateRecorde
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
+from pytest_k8sha.rules.workloads.shared_claims import ADD_REPLICAS
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.pod_loss import PodTarget, answering_pod, confirmed_targets, experiment
 
@@ -55,7 +56,7 @@ class ClientSession:
     severity="medium",
     impact="disrupt",
     why="A user whose session is stored in one pod is logged out, or loses input, when another pod answers.",
-    remedy="Set sessionAffinity: ClientIP and run two replicas, or better, store sessions outside of the pods.",
+    remedy=f"Set sessionAffinity: ClientIP, or better, store sessions outside of the pods. {ADD_REPLICAS}",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("sessions-lost", "maintenance", "{object} did not keep clients on their pods")],

@@ -81,8 +81,9 @@ def anonymous(cluster: Cluster) -> Persona:
     "tenants.",
     causes=[
         Cause("excess-permissions"),
-        # A filtered report has this in place of the bindings of other teams: see reports/exposure.
+        # A filtered report has these in place of the bindings of other teams: see reports/exposure.
         Cause("secrets-exposed", "exposed", "Another team can read the Secrets of {object}", code="secrets-readable"),
+        Cause("pods-exposed", "exposed", "Another team can run code in {object}", code="pods-accessible"),
     ],
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:

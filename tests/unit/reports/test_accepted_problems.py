@@ -185,3 +185,9 @@ def test_an_entry_that_would_cover_too_much_is_refused(tmp_path, changes):
     path.write_text(json.dumps({"exceptions": [SHORT | changes]}))
     with pytest.raises(FileProblems):
         read(path)
+
+
+@pytest.mark.parametrize("name", ["Single-Replica", "single-replicas", "single-replica."])
+def test_an_entry_with_a_misspelled_cause_is_reported_as_unused(name):
+    outcome = apply(model_of(*single(WEB)), [Rule.model_validate(SHORT | {"problem": name})])
+    assert (outcome.accepted, len(outcome.unused)) == ([], 1)

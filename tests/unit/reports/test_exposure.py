@@ -1,4 +1,4 @@
-"""A team learns that others can read its Secrets, but not who they are."""
+"""A team learns that others can read its Secrets or use its pods, but not who they are."""
 
 from __future__ import annotations
 
@@ -9,11 +9,14 @@ import pytest
 
 from pytest_k8sha import reports
 from pytest_k8sha.reports import exports, threshold
-from pytest_k8sha.reports.exceptions import apply, rule_for
+from pytest_k8sha.reports.exceptions import apply, rule_for, rule_for_problems
 from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.history.build import build
+from pytest_k8sha.reports.history.nights import Sources
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.reports.teams import select
+from tests.unit import history_sample
 from tests.unit.reports.test_model import result
 from tests.unit.reports.test_teams import model_of
 from tests.unit.rules.tenancy.rbac_world import TEAMS, World
@@ -77,3 +80,39 @@ def test_the_team_can_accept_it_and_the_unfiltered_report_keeps_that_exception()
     assert len(apply(filtered, rules).accepted) == 1
     unfiltered = apply(model, rules)
     assert (unfiltered.accepted, unfiltered.unused) == ([], [])
+    by_cause = rule_for_problems(problems(filtered), namespace="shop", until=date(2099, 1, 1), reason="known")
+    assert apply(model, [by_cause]).unused == []
+
+
+@pytest.mark.parametrize(
+    ("access", "expected"),
+    [
+        ("create pods/exec", ["pods-exposed"]),
+        ("create pods", ["pods-exposed"]),
+        ("get,patch deployments.apps", ["pods-exposed"]),
+        ("* *.*", ["pods-exposed", "secrets-exposed"]),
+        ("get,list,delete pods,pods/log,deployments.apps", []),
+        ("create deployments.example.com", []),
+    ],
+)
+def test_a_team_is_told_that_others_can_run_code_in_its_namespace(access, expected):
+    findings = [f | {"code": f"access-allowed:{access}"} for f in owned_by_lab(lab_may()) if f["verdict"] == "failed"]
+    assert sorted(cause for cause, _, _ in causes(select(run(findings), ["shop"]))) == expected
+
+
+def test_the_history_of_a_team_has_the_exposure_until_the_binding_is_removed(tmp_path):
+    def history(**selection):
+        sources = Sources()
+        sources.add_path(tmp_path)
+        return build(sources, **selection)
+
+    def add_night(day, findings):
+        review = history_sample.result("TEN-ACC-001", *findings, suite="tenancy")
+        others = history_sample.checks({history_sample.IMAGE: [history_sample.WEB]})
+        history_sample.night(tmp_path, day, [review, *others], teams=OWNERS)
+
+    add_night(0, owned_by_lab(lab_may()))
+    assert {case.cause for case in history(teams=["shop"]).open} == {"secrets-exposed", "unpinned-image"}
+    assert {case.cause for case in history().open} == {"excess-permissions", "unpinned-image"}
+    add_night(1, findings_of())
+    assert [(case.cause, case.state) for case in history(teams=["shop"]).closed] == [("secrets-exposed", "fixed")]

@@ -120,3 +120,19 @@ def test_a_rehearsal_that_could_not_start_has_its_own_line():
     text = "\n".join(Overview(model_of(other, copy)).lines())
     assert "no route" in text
     assert "etcd is not installed" in text
+
+
+@pytest.mark.parametrize(
+    ("results", "place"),
+    [
+        ([("AVL-PLC-001", "replicas-colocated:zone"), ("AVL-PLC-002", "no-replica-remains:zone")], "in one zone"),
+        ([("AVL-PLC-001", "replicas-colocated:zone"), ("AVL-PLC-002", "no-replica-remains:node")], "on one node"),
+        ([("AVL-WIF-001", "replicas-colocated")], "in one zone"),
+        ([("AVL-WIF-001", "replicas-colocated"), ("AVL-WIF-002", "replicas-colocated")], "on one node"),
+    ],
+)
+@pytest.mark.parametrize("constraint", ["", "missing-spread-constraint:node", "missing-spread-constraint:zone"])
+def test_a_title_says_whether_the_replicas_share_a_node_or_only_a_zone(results, place, constraint):
+    results = [*results, ("AVL-SPR-001", constraint)] if constraint else results
+    (problem,) = problems(model_of(*(failed(check, of(DATABASE, code)) for check, code in results)))
+    assert problem.title.endswith(f"all replicas {place}")

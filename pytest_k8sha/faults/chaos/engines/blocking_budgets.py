@@ -110,9 +110,9 @@ class BlockingBudgets:
         managed = _is_managed(budget, selected, pods)
         return Blockage(
             f"{name} allows no eviction even when {all_ready}",
-            "run a second replica and have the operator move the pod, or change the budget in the operator's resource"
+            "add a replica through the operator and have it move the pod, or change the budget in its resource"
             if managed or budget["metadata"].get("ownerReferences")
-            else "run two or more replicas, and give the budget spec.maxUnavailable: 1 instead of its current value",
+            else "give the budget spec.maxUnavailable: 1 instead; a single replica is then down during a drain",
             None if managed else STABLE,
         )
 
