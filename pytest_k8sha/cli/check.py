@@ -20,6 +20,7 @@ from pytest_k8sha.whatif.selection import WhatIf
 @options.contexts
 @options.clusters
 @click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. AVL-WIF is the rehearsal. Repeatable.")
+@click.option("--no-rehearse-patches", is_flag=True, help="Show the patches without trying them on a copy. Faster.")
 @options.teams
 @options.team_label
 @options.check_registry
@@ -32,12 +33,13 @@ def check(
     cluster: tuple[str, ...],
     fleet: Path | None,
     skip: tuple[str, ...],
+    no_rehearse_patches: bool,
     **values: Any,
 ) -> None:
     """Check a cluster that is in use, and list what to fix first. The cluster is only read.
 
-    Without options, it checks the current context. It runs every read-only check, and rehearses the loss of each zone
-    and node, and an upgrade, on a local copy. The exit codes are those of `k8sha run`.
+    Without options, it checks the current context. It runs every read-only check. On a local copy, it rehearses the
+    loss of each zone and node, an upgrade, and each patch. The exit codes are those of `k8sha run`.
     """
     if (cluster or fleet) and (contexts or kubeconfig):
         raise UsageError(
@@ -47,9 +49,8 @@ def check(
     selection = select([], skip=options.split(skip))
     if not (cluster or fleet):
         cluster = _clusters(contexts, kubeconfig)
-    request = RunRequest(
-        cluster=cluster, fleet=fleet, impact="observe", plugin_options=WhatIf().pytest_options, **values
-    )
+    plugin_options = [*WhatIf().pytest_options, *([] if no_rehearse_patches else ["--k8sha-rehearse-patches"])]
+    request = RunRequest(cluster=cluster, fleet=fleet, impact="observe", plugin_options=plugin_options, **values)
     sys.exit(request.execute(selection)[0])
 
 

@@ -11,6 +11,7 @@ import click
 
 from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 
 SEVERITIES = ("critical", "high", "medium", "low")
 CONSEQUENCES = ("broken", "exposed", "maintenance", "loss", "hygiene")
+
+_REHEARSALS = {Verdict.PASSED: "rehearsed {}", Verdict.FAILED: "patch withheld"}
 
 
 @click.command("findings")
@@ -140,6 +143,7 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
         yield one_line(f"{cause}: {'; '.join(filter(None, [group[0].consequence.label, kind]))} ({checks})")
         for problem in group:
             patch = "partial patch" if unresolved(problem) else "patch" if problem.fix else ""
+            patch = _REHEARSALS.get(problem.rehearsal.verdict, "{}").format(patch)
             facts = [problem.cluster, problem.team and f"team {problem.team}", patch]
             notes = ", ".join(filter(None, [*facts, "accepted" if problem.accepted else ""]))
             title = cut(problem.title, 3, f" ({one_line(notes)})" if notes else "")

@@ -123,6 +123,7 @@ def _dump(plan: Plan, model: ReportModel, paths: Sequence[Path]) -> None:
             "problem": step.problem.id,
             "problems": [problem.id for problem in step.problems],
             "partial": [problem.id for problem in step.problems if fix_text.unresolved(problem)],
+            "rehearsals": {problem.id: str(problem.rehearsal.verdict) for problem in step.problems},
             "title": step.problem.title,
             "cluster": step.target.name,
             "context": step.target.context,

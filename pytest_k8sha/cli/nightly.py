@@ -130,7 +130,7 @@ def nightly(
         plugin_options = [
             *(f"--k8sha-team-label={key}" for key in team_label),
             *(f"--k8sha-check-registry={host}" for host in check_registry),
-            *(["--k8sha-whatif"] if whatif else []),
+            *(["--k8sha-whatif", "--k8sha-rehearse-patches"] if whatif else []),
         ]
         checks = check_selection.select(selection, skip=options.split(skip))
         names, observer = _observer(cluster, fleet, checks, timeout, plugin_options)

@@ -40,6 +40,9 @@ class Fix:
 
     summary: str
     changes: tuple[Change, ...]
+    fallback: Fix | None = None
+    """A smaller fix. It is shown only if this one fails on a copy of the cluster, and it passes there."""
 
     def as_dict(self) -> dict[str, Any]:
-        return {"summary": self.summary, "changes": [dict(vars(change)) for change in self.changes]}
+        fallback = {"fallback": self.fallback.as_dict()} if self.fallback else {}
+        return {"summary": self.summary, "changes": [dict(vars(change)) for change in self.changes], **fallback}

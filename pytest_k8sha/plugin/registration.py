@@ -103,11 +103,14 @@ class End:
     def pytest_runtestloop(self) -> Generator[None, object, object]:
         """Shows an invalid option as a usage error. Within a test, only `pytest.exit` can end the run."""
         try:
-            return (yield)
+            result = yield
         except pytest.exit.Exception as error:
             if error.returncode == pytest.ExitCode.USAGE_ERROR:
                 raise pytest.UsageError(error.msg) from error
             raise
+        if self.session.config.option.k8sha_rehearse_patches:  # here, unlike in the teardown, Ctrl-C still works
+            self.results.rehearse_patches()
+        return result
 
     # tryfirst, here and below: other hooks write to the terminal, and fail if it is gone.
     @pytest.hookimpl(tryfirst=True)

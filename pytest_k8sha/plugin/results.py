@@ -139,6 +139,13 @@ class Results:
         """Whether there were tests, and none of them could be evaluated."""
         return bool(self.results) and not self._ran
 
+    def rehearse_patches(self) -> None:
+        if self._record and self.session.begun and not self.problem:
+            from pytest_k8sha.plugin import patch_rehearsal
+
+            for line in patch_rehearsal.lines(self.session, self._record.path):
+                self._write("patches", line)
+
     def before_end(self) -> None:
         """Collects notes, and the facts of clusters without results, before the run's folder is deleted."""
         for path in sorted(self.session.folder.path.glob("tenants-*.json")):

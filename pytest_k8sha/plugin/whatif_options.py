@@ -17,6 +17,11 @@ def add_options(group: pytest.OptionGroup) -> None:
         help="on a copy of each cluster, lose every zone and every node in turn, and drain all nodes as an upgrade "
         "does; the cluster itself is only read",
     )
+    group.addoption(
+        "--k8sha-rehearse-patches",
+        action="store_true",
+        help="with --k8sha-whatif: after the checks, apply their patches to a copy, and withhold those that fail there",
+    )
     for action in ("lose", "drain"):
         group.addoption(
             f"--k8sha-{action}",

@@ -170,6 +170,9 @@ def step_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
 def change_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
     """Like `step_lines`, without the title of the problem."""
     yield from comment(f"On {step.target}: {step.summary}")
+    rehearsals = {str(problem.rehearsal): problem.id for problem in reversed(step.problems)}
+    for text, problem_id in reversed(rehearsals.items()):
+        yield from comment(f"The patch{f' of [{problem_id}]' * (len(rehearsals) > 1)} was {text}.")
     for problem in step.problems:
         if remaining := fix_text.unresolved(problem):
             explain = commands.command("k8sha explain {}", problem.id)

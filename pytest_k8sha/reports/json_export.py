@@ -109,6 +109,7 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
         "minor": problem.minor,
         "accepted": problem.accepted,
         "fix": {**_fix(fix, target), "partial": bool(fix_text.unresolved(problem))} if fix else None,
+        "rehearsal": {"verdict": str(problem.rehearsal.verdict), "text": problem.rehearsal.text},
         "findings": [
             {name: getattr(finding, name) for name in ("id", "check", "subject", "seen", "accepted", "on_copy")}
             | finding.object_fields()

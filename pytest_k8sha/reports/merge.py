@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 from pydantic import TypeAdapter
 
@@ -22,10 +22,23 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
 from pytest_k8sha.reports import copies, owners, teams
 from pytest_k8sha.reports.failed_drills import FailedDrills
-from pytest_k8sha.reports.model import ClusterView, Digest, Earlier, ReportModel, Result, RunView, Teardown
+from pytest_k8sha.reports.fields import Else
+from pytest_k8sha.reports.model import (
+    ClusterView,
+    Digest,
+    Earlier,
+    RehearsedPatch,
+    ReportModel,
+    Result,
+    RunView,
+    Teardown,
+)
 from pytest_k8sha.rules.system_checks import omitted
 
 _RESULT, _RUN, _TEARDOWN = TypeAdapter(Result), TypeAdapter(RunView), TypeAdapter(Teardown)
+_PATCHES: TypeAdapter[dict[str, RehearsedPatch]] = TypeAdapter(
+    Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})]
+)
 
 _NAMESPACE_OPTION = re.compile(r"--k8sha-namespace[= ](\S+)")
 
@@ -72,6 +85,7 @@ class _Merger:
         self.teardowns: list[Teardown] = []
         self.notes: list[str] = []
         self.drills = FailedDrills()
+        self.patches: dict[tuple[str, str], RehearsedPatch] = {}
 
     def add(self, record: RecordFile | Reader) -> None:
         run: RunView | None = None
@@ -123,6 +137,8 @@ class _Merger:
                 self._cluster(_text(data.get("name")), line["time"], data, run)
             case "drill.start" | "drill.end":
                 self.drills.add(line, run.id)
+            case "patches":
+                self.patches |= {(run.id, key): p for key, p in _PATCHES.validate_python(data.get("patches")).items()}
             case "teardown":
                 self.teardowns.append(_TEARDOWN.validate_python({**data, "run": run.id}))
             case "note":
@@ -178,7 +194,7 @@ class _Merger:
             for name, results_of in by_cluster.items()
         ]
         model = ReportModel(results, clusters, self.runs, self.digests, self.teardowns, self.notes, absent)
-        model.failed_drills = self.drills.results()
+        model.failed_drills, model.patches = self.drills.results(), self.patches
         selections = list(dict.fromkeys(result.selection for result in results))
         if len(selections) == 1 and selections[0]:
             return teams.narrow(model, selections[0])

@@ -95,6 +95,30 @@ def _measures(items: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 @dataclass(frozen=True)
+class RehearsedPatch:
+    """What the patch of a problem did on a copy of the cluster. A patch that failed is withheld."""
+
+    verdict: RecordedVerdict = Verdict.NOT_EVALUATED
+    text: Words = ""
+    fix: Fix | None = None
+    """The fix that was rehearsed in place of the problem's own."""
+
+    def as_dict(self) -> dict[str, Any]:
+        return {"verdict": str(self.verdict), "text": self.text, "fix": self.fix and self.fix.as_dict()}
+
+    def __str__(self) -> str:
+        return ": ".join(filter(None, [_PATCH_LABELS[self.verdict], self.text]))
+
+
+_PATCH_LABELS = {
+    Verdict.PASSED: "rehearsed on a copy",
+    Verdict.INCONCLUSIVE: "partly rehearsed on a copy",
+    Verdict.FAILED: "withheld, because it failed on a copy",
+    Verdict.NOT_EVALUATED: "not rehearsed",
+}
+
+
+@dataclass(frozen=True)
 class Earlier:
     """A result that another one of the same check, cluster and test replaced."""
 
@@ -309,6 +333,8 @@ class ReportModel:
     """The teams and namespaces that the report is filtered by."""
     owners: dict[str, Owners] = field(default_factory=dict)
     """For a filtered report, the owners of all namespaces by cluster. Reports must not show them."""
+    patches: dict[tuple[str, str], RehearsedPatch] = field(default_factory=dict)
+    """By the ids of the run and of the problem."""
 
     @property
     def left_out(self) -> int:

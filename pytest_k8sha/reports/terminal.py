@@ -40,6 +40,12 @@ COMMAND_ROWS = 3
 # The order in which the parts get their rows.
 _ESSENTIAL, _TITLES, _TOP_FIXES, _EXPLANATIONS, _OTHER_FIXES, _EXTRAS = range(6)
 _INDENT = "    "
+_PATCHES = {
+    Verdict.PASSED: "rehearsed",
+    Verdict.INCONCLUSIVE: "partly rehearsed",
+    Verdict.NOT_EVALUATED: "not rehearsed",
+    Verdict.FAILED: "withheld",
+}
 _UNREHEARSED = {"not-ready", "job-not-retried", "no-controller", "autoscaler-blocked"}
 """The codes of pods that a rehearsal skips although they need attention."""
 
@@ -162,7 +168,7 @@ class Overview:
         label = f"not listed: {' and '.join(counts)}; all problems" if counts else "details"
         yield Part([(_ESSENTIAL, [f"{label}: k8sha findings{self.arguments}"])])
         if any(problem.fix for item in items for problem in item.problems):
-            yield Part([(_EXPLANATIONS, [f"patches: k8sha fix{self.arguments}"])])
+            yield Part([(_TOP_FIXES, [f"patches{_rehearsals(items)}: k8sha fix{self.arguments}"])])
 
     def _entry(self, number: int, item: TodoItem, heading: list[str], previous: Part | None) -> Part:
         title, label = item.title, f" [{reference(item)}]"
@@ -187,6 +193,13 @@ class Overview:
         fix_command = commands.command("k8sha fix {}", reference(item)) + self.arguments
         problem, count = item.problems[0], len(item.problems)
         warnings = fix_text.warnings(problem.fix) if problem.fix else []
+        if problem.fix and problem.rehearsal.verdict is not Verdict.NOT_EVALUATED:
+            patches = sum(p.fix is not None and p.rehearsal.verdict is not Verdict.NOT_EVALUATED for p in item.problems)
+            scope = f" for {patches} of {count}" * (patches < count)
+            is_alike = all(p.rehearsal == problem.rehearsal for p in item.problems if p.fix)
+            result = problem.rehearsal if is_alike else f"the first was {problem.rehearsal}"
+            label = "partial patch" if fix_text.unresolved(problem) else "patch" if patches == 1 else "patches"
+            return wrap(f"{label}{scope}: `{fix_command}`, {result}", _INDENT, limit=2)
         if problem.fix and not (warnings and count > 1):
             target = Target.of(self.model, problem.cluster)
             if warnings:
@@ -300,6 +313,13 @@ class Overview:
         if notes := [note for note in self.model.notes if note != self.model.filter_notice]:
             rest = f" (and {len(notes) - 1} more in the report)" if notes[1:] else ""
             yield _status(f"note: {notes[0]}", 4, suffix=rest)
+
+
+def _rehearsals(items: Sequence[TodoItem]) -> str:
+    """Says how many patches were rehearsed and withheld."""
+    counts = Counter(p.rehearsal.verdict for item in items for p in item.problems if p.fix or p.rehearsal.text)
+    labels = [f"{counts[key]:,} " * (len(counts) > 1) + text for key, text in _PATCHES.items() if counts[key]]
+    return f" ({', '.join(labels)})"
 
 
 def _status(text: str, limit: int = 2, *, suffix: str = "") -> Part:

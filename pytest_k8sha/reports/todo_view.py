@@ -185,6 +185,7 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
         yield Part("text", "Remedy", cut(problem.remedy))
     if fix := problem.fix:
         yield Part("text", "Partial patch" if fix_text.unresolved(problem) else "Patch", cut(fix.summary))
+        yield Part("text", "Rehearsal", cut(f"The patch was {problem.rehearsal}."))
         yield from (Part("warning", "Warning", cut(warning)) for warning in fix_text.warnings(fix))
         commands = "\n".join(map(target.command, fix.changes))
         if len(commands) > PATCH_LIMIT:
@@ -193,9 +194,10 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
             yield Part("code", "kubectl", commands, f"for cluster {problem.cluster}" if problem.cluster else "")
             for change in fix.changes:
                 if change.body is not None:
-                    key = repr(change.body)
-                    patches[key] = patches.get(key) or fix_text.as_yaml(change)
-                    form = f"{change.patch_type} patch" if change.action == "patch" else "manifest"
+                    key = repr(change if change.patch_field else change.body)
+                    patches[key] = patches.get(key) or fix_text.as_kustomize(change) or fix_text.as_yaml(change)
+                    form = "Kustomize" if change.patch_field else change.patch_type
+                    form = f"{form} patch" if change.action == "patch" else "manifest"
                     yield Part("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
     for finding in problem.findings[:FINDINGS]:
         text = f"{cut(finding.subject, 400)}: {finding.seen}" if finding.subject else finding.seen

@@ -10,11 +10,11 @@ from typing import NamedTuple
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.errors import LOG, UsageError
-from pytest_k8sha.core.model import PLATFORM, ObjectRef, Purpose, Severity
+from pytest_k8sha.core.model import PLATFORM, ObjectRef, Purpose, Severity, Verdict
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import BINDINGS, Offender, foreign_clusters, identify, of_result
-from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
+from pytest_k8sha.reports.model import RehearsedPatch, ReportModel, Result, severity_rank
 from pytest_k8sha.reports.owners import Owners, namespace_of_ref
 from pytest_k8sha.reports.problems.cause_table import (
     FAILED_DRILL,
@@ -84,11 +84,20 @@ def problems(model: ReportModel) -> list[Problem]:
     for (cluster, name), groups in by_object.items():
         for root in _roots(groups, order):
             problem = _problem(root, omitted)
+            if rehearsal := problem.fix and model.patches.get((root.members[0].result.run, problem.id)):
+                problem = _rehearsed(problem, rehearsal)
             is_selected = PLATFORM in model.selection.teams or problem.namespace in model.selection.namespaces
             team = owners.get(cluster, Owners()).teams.get(problem.namespace)
             is_add_on = problem.team == PLATFORM == team and not is_selected
             unordered.append(_rated(problem, root.cause, purposes.get((cluster, name)), is_add_on=is_add_on))
     return sorted(unordered, key=urgency)
+
+
+def _rehearsed(problem: Problem, rehearsal: RehearsedPatch) -> Problem:
+    if rehearsal.verdict is Verdict.FAILED:
+        remedy = f"its patch is {rehearsal}. Resolve that first. Then: {problem.remedy}"
+        return replace(problem, fix=None, remedy=remedy, rehearsal=rehearsal)
+    return replace(problem, fix=rehearsal.fix or problem.fix, rehearsal=rehearsal)
 
 
 def _rated(problem: Problem, cause: Cause, purpose: Purpose | None, *, is_add_on: bool) -> Problem:

@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.reports.model import RehearsedPatch
+
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.core.model import ObjectRef, Purpose
@@ -73,6 +75,8 @@ class Problem:
     """For a minor problem of an add-on, its namespace."""
     variant: str = ""
     """The absorbed cause that its title names. Empty for a minor problem."""
+    rehearsal: RehearsedPatch = field(default=RehearsedPatch(), compare=False)
+    """What its patch did on a copy."""
 
     @property
     def entry(self) -> tuple[str, ...]:

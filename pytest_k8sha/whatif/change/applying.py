@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.fix import Change
 
 _TIMEOUT = 120.0
 _WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
@@ -30,6 +31,11 @@ DATA = frozenset({("", "Secret"), ("", "ConfigMap")})
 _FINALIZED = frozenset({"PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition", "Pod"})
 """Their deletion waits for other objects, so the copy keeps them when a tool would recreate them."""
 _NAME = "kubernetes.io/metadata.name"
+_PATCH_TYPES = {
+    "strategic": "application/strategic-merge-patch+json",
+    "merge": "application/merge-patch+json",
+    "json": "application/json-patch+json",
+}
 
 
 def without_delay(obj: Object) -> Object:
@@ -94,12 +100,29 @@ class Applier:
         if verb:
             self.changed.add(key)
             yield of_object(key, verb, self.custom_groups)
-            if webhooks := list(self._webhooks(kind, manifest, verb)):
-                yield unknown(
-                    key, f"webhooks that do not run on the copy may reject or alter it: {', '.join(webhooks)}"
-                )
+            yield from self._webhook_effects(kind, manifest, verb)
             if key.kind == "CustomResourceDefinition":
                 eventually(lambda: self._is_served(manifest), what=f"{key} is served", timeout=_TIMEOUT)
+
+    def change(self, change: Change) -> Iterator[Effect]:
+        """Makes one change of a fix. Yields only failed and inconclusive effects."""
+        key = Key.of_change(change)
+        try:
+            kind = self.client.discovery.find(change.api_version, change.kind)
+            path = kind.path(key.namespace, "" if change.action == "create" else key.name)
+            query = None if change.action == "delete" else {"fieldValidation": "Strict"}
+            media_type = _PATCH_TYPES[change.patch_type] if change.action == "patch" else None
+            method = "POST" if change.action == "create" else change.action.upper()
+            stored = self.client.request(method, path, body=change.body, query=query, content_type=media_type)
+        except (ApiError, KindNotServed) as error:
+            if isinstance(error, KindNotServed) or error.status not in {400, 403, 422} or key in self.changed:
+                yield unknown(key, f"it could not be changed on the copy: {error}")
+            else:
+                yield harmful(key, f"the API server rejects the change: {error.message}", "rejected")
+            return
+        self.changed.add(key)
+        if change.action != "delete":
+            yield from self._webhook_effects(kind, stored, "changed" if change.action == "patch" else "created")
 
     def delete(self, obj: Object, *, dry_run: bool = False) -> str:
         """Returns why admission refuses; empty if it does not."""
@@ -195,6 +218,10 @@ class Applier:
         self.client.discovery.forget()
         served = {kind.version for kind in self.client.discovery.kinds if kind.qualified == name_of(crd)}
         return served >= {version["name"] for version in crd["spec"]["versions"] if version.get("served")}
+
+    def _webhook_effects(self, kind: Kind, obj: Object, verb: str) -> Iterator[Effect]:
+        if names := ", ".join(self._webhooks(kind, obj, verb)):
+            yield unknown(Key.of(obj), f"webhooks that do not run on the copy may reject or alter it: {names}")
 
     def _webhooks(self, kind: Kind, obj: Object, verb: str) -> Iterator[str]:
         namespace: Mapping[str, Any] | None = obj if kind.kind == "Namespace" else None

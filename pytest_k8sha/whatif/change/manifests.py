@@ -15,6 +15,7 @@ from pytest_k8sha.core.model import ObjectRef
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.fix import Change
 
 
 class Key(NamedTuple):
@@ -29,6 +30,10 @@ class Key(NamedTuple):
     def of(cls, obj: Object) -> Key:
         metadata = obj["metadata"]
         return cls(group_of(obj), obj["kind"], metadata.get("namespace") or "", metadata.get("name") or "")
+
+    @classmethod
+    def of_change(cls, change: Change) -> Key:
+        return cls(change.api_version.rpartition("/")[0], change.kind, change.namespace, change.name)
 
     @property
     def ref(self) -> ObjectRef:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -31,13 +32,7 @@ if TYPE_CHECKING:
 def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal) -> Rehearsal:
     rendered = manifests.load(change, allow_empty=bool(base))
     earlier = manifests.load(base, allow_empty=bool(rendered)) if base else []
-    source = reader.read(cluster.snapshot, cluster.name)
-    source = replace(
-        source,
-        objects={
-            name: [with_valid_data(without_delay(obj)) for obj in objects] for name, objects in source.objects.items()
-        },
-    )
+    source = source_of(cluster)
     originals = _originals(cluster)
     live = {key: originals.get(key, obj) for key, obj in index(source).items()}
     namespaces = Namespaces([*rendered, *earlier], cluster.kinds, live)
@@ -49,9 +44,8 @@ def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal
     plan = pruning.plan(live, desired, previous if base else None)
     objects = {key: obj for key, obj in (live | desired).items() if key not in plan.deleted}
     groups = {key.name.partition(".")[2] for key in (*live, *desired) if key.kind == "CustomResourceDefinition"}
-    with provider.temporary_twin(source, journal) as state:
-        twin = Cluster(state, LocalProvider(), run=cluster.run, private=Path(state.place), ceiling=Impact.DISRUPT)
-        before = _read(twin, source)
+    with copy_of(cluster, source, journal) as twin:
+        before = read_state(twin, source)
         applier = Applier(twin.client, source, originals, groups, set(_autoscaled(objects)))
         result = Rehearsal(
             before, before, plan, changed=applier.changed, recreated=applier.recreated, custom_groups=groups
@@ -64,16 +58,38 @@ def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal
             )
         workloads = settling.Progress(twin.client).objects
         _apply(applier, result, desired, previous)
-        result.applied += [
-            skipped("the copy", f"it differs from the cluster: {text}") for text in provider.about(state).differences
-        ]
-        deleted = _prune(applier, result)
-        if deleted or result.changed:
-            result.stuck = settling.wait(twin.client, workloads)
-            events = twin.resource("v1", "Event").list(fields="reason=Preempted")
-            result.preempted = {event["involvedObject"].get("uid") for event in events}
-            result.after = _read(twin, source, deleted)
+        differences = provider.about(twin.state).differences
+        result.applied += [skipped("the copy", f"it differs from the cluster: {text}") for text in differences]
+        settle(twin, source, result, workloads, _prune(applier, result))
     return result
+
+
+def source_of(cluster: Cluster) -> ClusterSnapshot:
+    """Returns the snapshot from which a copy that accepts changes starts."""
+    source = reader.read(cluster.snapshot, cluster.name)
+    objects = {name: [with_valid_data(without_delay(obj)) for obj in items] for name, items in source.objects.items()}
+    return replace(source, objects=objects)
+
+
+@contextmanager
+def copy_of(cluster: Cluster, source: ClusterSnapshot, journal: Journal) -> Iterator[Cluster]:
+    with provider.temporary_twin(source, journal) as state:
+        yield Cluster(state, LocalProvider(), run=cluster.run, private=Path(state.place), ceiling=Impact.DISRUPT)
+
+
+def settle(
+    twin: Cluster,
+    source: ClusterSnapshot,
+    result: Rehearsal,
+    before: Mapping[Key, Object],
+    deleted: Collection[Key] = (),
+) -> None:
+    """Waits for the rollouts, and completes the result. ``before`` are the objects of `settling.Progress`."""
+    if deleted or result.changed:
+        result.stuck = settling.wait(twin.client, before)
+        events = twin.resource("v1", "Event").list(fields="reason=Preempted")
+        result.preempted = {event["involvedObject"].get("uid") for event in events}
+        result.after = read_state(twin, source, deleted)
 
 
 def _apply(applier: Applier, result: Rehearsal, desired: dict[Key, Object], base: Mapping[Key, Object]) -> None:
@@ -140,7 +156,7 @@ def _prune(applier: Applier, result: Rehearsal) -> set[Key]:
     return set(deleted)
 
 
-def _read(twin: Cluster, source: ClusterSnapshot, deleted: Collection[Key] = ()) -> State:
+def read_state(twin: Cluster, source: ClusterSnapshot, deleted: Collection[Key] = ()) -> State:
     twin.snapshot.forget()
     copied = reader.read(twin.snapshot, source.source)
     namespaces = {key.name for key in deleted if key.kind == "Namespace"}

@@ -29,8 +29,12 @@ def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Effect]:
     trials = [*zones, scenarios.upgrade(rehearsal.before.snapshot)]
     before, after = (sweep.rehearse(state.snapshot, trials, journal) for state in (rehearsal.before, rehearsal.after))
     yield from _zones(rehearsal, before[:-1], after[:-1])
-    for blocker in after[-1].blockers:
-        earlier = [old for old in before[-1].blockers if old.subject == blocker.subject and not old.handled]
+    yield from new_blockers(before[-1], after[-1])
+
+
+def new_blockers(before: outcomes.Outcome, after: outcomes.Outcome) -> Iterator[Effect]:
+    for blocker in after.blockers:
+        earlier = [old for old in before.blockers if old.subject == blocker.subject and not old.handled]
         if not blocker.handled and not any(blocker.condition or not old.condition for old in earlier):
             text = f"it now blocks the drain of {blocker.node}: {blocker.cause.text}"
             unless = blocker.condition and f"the drain continues if {blocker.condition}"
@@ -44,7 +48,7 @@ def _zones(rehearsal: Rehearsal, before: list[outcomes.Outcome], after: list[out
     for workload, (outcome, effect) in _worst(after).items():
         old = earlier[workload][1] if workload in earlier else None
         is_interrupted = bool(old and old.lowest and not effect.lowest)
-        placements = _placement(rehearsal.before, workload), _placement(rehearsal.after, workload)
+        placements = placement(rehearsal.before, workload), placement(rehearsal.after, workload)
         if not is_interrupted and _severity(effect)[:2] <= (_severity(old)[:2] if old else (0, False)):
             if all(placements) and _is_spread(placements[0]) and not _is_spread(placements[1]):
                 yield unknown(workload, "no rule spreads its pods any more, so the scheduler may put all into one zone")
@@ -70,7 +74,7 @@ def _worst(results: Iterable[outcomes.Outcome]) -> dict[str, tuple[outcomes.Outc
     return {pair[1].workload: pair for pair in sorted(pairs, key=lambda pair: _severity(pair[1]))}
 
 
-def _placement(state: State, workload: str) -> Object:
+def placement(state: State, workload: str) -> Object:
     replicas = state.replicas.get(workload)
     return {"replicas": len(replicas), **{key: replicas[0].template.get(key) for key in _PLACEMENT}} if replicas else {}
 

@@ -77,14 +77,18 @@ def scale_up(planner: Planner, workload: Workload) -> Fix | None:
     stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
     if stops_all or rollouts.unavailable(workload, REPLICAS) > 1:
         spec = {"strategy": rollouts.surge_strategy(workload), **spec}
-    if scaler := planner.inventory.indexes.autoscaler_of(workload):
-        template = [changes.patch(workload.obj, {"spec": spec}, "merge")] if spec else []
-        scaling = [*template, changes.patch(scaler, {"spec": {"minReplicas": REPLICAS}}, "merge")]
-    else:
-        scaling = [changes.patch(workload.obj, {"spec": {"replicas": REPLICAS, **spec}}, "merge")]
-    count = f"Run {'at least ' if scaler else ''}{REPLICAS} replicas of {workload}"
+    scaler = planner.inventory.indexes.autoscaler_of(workload)
     condition = ", if its pods keep no state of their own" if is_single and not scaler else ""
-    return Fix(f"{', '.join([count, *effects])}{condition}{rollout}.", (*scaling, *budget))
+
+    def to(replicas: int, fallback: Fix | None = None) -> Fix:
+        scaling = [changes.patch(workload.obj, {"spec": {"replicas": replicas, **spec}}, "merge")]
+        if scaler:
+            template = [changes.patch(workload.obj, {"spec": spec}, "merge")] if spec else []
+            scaling = [*template, changes.patch(scaler, {"spec": {"minReplicas": replicas}}, "merge")]
+        count = f"Run {'at least ' if scaler else ''}{replicas} replicas of {workload}"
+        return Fix(f"{', '.join([count, *effects])}{condition}{rollout}.", (*scaling, *budget), fallback)
+
+    return to(REPLICAS, to(2) if is_single else None)
 
 
 def fix(planner: Planner, result: Finding) -> Fix | None:

@@ -1,0 +1,176 @@
+"""Applies the patches of a run to a copy, and finds out what each of them improves and what it makes worse."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import chain
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
+from pytest_k8sha.core.finding import ref_of
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.whatif import scenarios, sweep
+from pytest_k8sha.whatif.change import endpoints, rehearsal, resilience, rollouts, settling
+from pytest_k8sha.whatif.change.applying import Applier
+from pytest_k8sha.whatif.change.effects import Effect, harmful
+from pytest_k8sha.whatif.change.manifests import Key
+from pytest_k8sha.whatif.change.pruning import Pruning
+from pytest_k8sha.whatif.change.states import Rehearsal, State
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.fix import Change, Fix
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.whatif.outcomes import Outcome
+
+_UPGRADE = "an upgrade"
+_ADMISSION_KINDS = {"Namespace", "ResourceQuota", "LimitRange"}
+_Replicas = dict[tuple[str, str], tuple[int, int]]
+"""By event and workload: the fewest ready replicas during the event, and after it."""
+
+
+@dataclass
+class Trial:
+    """A patch, the objects whose problems it fixes, and what the rehearsal showed."""
+
+    fix: Fix
+    objects: frozenset[str] = frozenset()
+    effects: list[Effect] = field(default_factory=list)
+    """The failed and inconclusive effects that it causes."""
+    shared_effects: list[Effect] = field(default_factory=list)
+    """The failed effects on other objects, which it causes alone or together with other patches."""
+    drain_gain: str = ""
+    loss_gain: str = ""
+
+    @property
+    def failure(self) -> Effect | None:
+        return next((effect for effect in self.effects if effect.verdict is Verdict.FAILED), None)
+
+    @property
+    def targets(self) -> set[str]:
+        return {str(Key.of_change(change)) for change in self.fix.changes}
+
+
+def adds_pods(fix: Fix) -> bool:
+    return _patches(fix, "spec.replicas", "spec.minReplicas")
+
+
+def places_pods(fix: Fix) -> bool:
+    return adds_pods(fix) or _patches(fix, "spec.template.spec.topologySpreadConstraints")
+
+
+def _patches(fix: Fix, *paths: str) -> bool:
+    return any(value_at(c.body, path) for c in fix.changes if isinstance(c.body, dict) for path in paths)
+
+
+class PatchRehearsal:
+    """Each `run` has a new copy. The cluster itself is only read."""
+
+    def __init__(self, cluster: Cluster, journal: Journal) -> None:
+        self._cluster, self._journal, self._source = cluster, journal, rehearsal.source_of(cluster)
+        self._before: list[Outcome] = []
+
+    def run(self, trials: Sequence[Trial], inspect: Callable[[Cluster], None]) -> None:
+        """Applies the patches in their order, and completes the trials. ``inspect`` gets the patched copy."""
+        groups = {Key.of_change(change).group for trial in trials for change in trial.fix.changes}
+        crds = [crd if crd["spec"]["group"] in groups else _without_schema(crd) for crd in self._source[DEFINITIONS]]
+        source = replace(self._source, objects={**self._source.objects, **({DEFINITIONS: crds} if crds else {})})
+        with rehearsal.copy_of(self._cluster, source, self._journal) as twin:
+            before, applier = rehearsal.read_state(twin, source), Applier(twin.client, source, {}, (), ())
+            result = Rehearsal(before, before, Pruning("", [], []), changed=applier.changed)
+            workloads, applied = settling.Progress(twin.client).objects, list["Change"]()
+            for trial in trials:
+                for change in (change for change in trial.fix.changes if change not in applied):
+                    trial.effects += applier.change(change)
+                    applied.append(change)
+                    if trial.failure:
+                        break
+            rehearsal.settle(twin, source, result, workloads)
+            inspect(twin)
+        effects = [*rollouts.effects(result), *endpoints.effects(result)]
+        if any(key.group in {"apps", "policy"} or key.kind in _ADMISSION_KINDS for key in result.changed):
+            effects += self._losses_and_drains(result, trials)
+        for effect in effects:
+            if effect.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
+                _attribute(effect, trials, result.after)
+
+    def _losses_and_drains(self, result: Rehearsal, trials: Sequence[Trial]) -> list[Effect]:
+        snapshot = result.before.snapshot
+        zones = scenarios.zones(snapshot)
+        selected = [*(zones if zones[1:] else ()), *scenarios.nodes(snapshot), scenarios.upgrade(snapshot)]
+        self._before = self._before or sweep.rehearse(snapshot, selected, self._journal)
+        after = sweep.rehearse(result.after.snapshot, selected, self._journal)
+        return compare(result, self._before, after, trials)
+
+
+def compare(result: Rehearsal, before: list[Outcome], after: list[Outcome], trials: Sequence[Trial]) -> list[Effect]:
+    """Sets the gains of the trials, and returns what gets worse. The last outcome is that of the upgrade."""
+    old, new = _replicas(result.before, before), _replicas(result.after, after)
+    blockers = [[b for b in outcomes[-1].blockers if not b.handled] for outcomes in (before, after)]
+    for trial in trials:
+        own = trial.targets | trial.objects
+        stops = [[b for b in group if own & {b.subject, *map(str, b.related)}] for group in blockers]
+        if stops[0] and not stops[1] and any(b.subject in trial.targets or places_pods(trial.fix) for b in stops[0]):
+            is_only = stops[0] == blockers[0] and not blockers[1]
+            trial.drain_gain = "the upgrade finishes" if is_only else "it no longer stops the upgrade"
+        for (event, workload), (lowest, _) in new.items():
+            earlier = old.get((event, workload), (lowest,))[0]
+            if workload in own and event != _UPGRADE and lowest > earlier and not trial.loss_gain:
+                ready = result.after.source.ready[workload]
+                trial.loss_gain = f"{event} leaves {lowest} of {ready} replicas ready, instead of {earlier}"
+    return [*_fewer_replicas(result, old, new), *resilience.new_blockers(before[-1], after[-1])]
+
+
+def _replicas(state: State, outcomes: Sequence[Outcome]) -> _Replicas:
+    """Takes the worst zone and the worst node, since a rollout moves pods. Zones come first."""
+    by_event: defaultdict[str, list[Outcome]] = defaultdict(list)
+    for outcome in outcomes:
+        domain = "node" if outcome.scenario.by_node_name else "zone"
+        by_event[f"the loss of a {domain}" if outcome.scenario.action == "lose" else _UPGRADE].append(outcome)
+    result = {(event, name): (ready, ready) for event in by_event for name, ready in state.source.ready.items()}
+    for event, group in by_event.items():
+        for effect in chain.from_iterable(outcome.effects.values() for outcome in group):
+            lowest, after = result[event, effect.workload]
+            remaining = effect.lowest if effect.order_dependent and not effect.voluntary else effect.after
+            result[event, effect.workload] = min(lowest, effect.lowest), min(after, remaining)
+    return result
+
+
+def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterator[Effect]:
+    """A workload whose rules of placement are unchanged may share a zone after any rollout, so that does not count."""
+    for (event, workload), (lowest, after) in new.items():
+        was_lowest, was_after = old.get((event, workload), (0, 0))
+        is_moved = resilience.placement(result.before, workload) != resilience.placement(result.after, workload)
+        if after < was_after:
+            yield harmful(workload, f"it has {after} ready replicas after {event}, instead of {was_after}", "worse")
+        elif is_moved and was_lowest and not lowest:
+            yield harmful(workload, f"it has no ready replica during {event}, instead of {was_lowest}", "worse")
+
+
+def _attribute(effect: Effect, trials: Sequence[Trial], after: State) -> None:
+    """Gives an effect to the patches of its object, unless admission rejects its pods and a patch changed the rules of
+    its namespace. If no patch is for the object, all patches that may take its room share the effect."""
+    ref, names = ref_of(effect.subject), {effect.subject, *map(str, effect.related)}
+    policies = [
+        trial
+        for trial in trials
+        for change in trial.fix.changes
+        if ref and change.kind in _ADMISSION_KINDS and (change.namespace or change.name) == ref.namespace
+    ]
+    own = [t for t in trials if effect.subject in t.targets] or [t for t in trials if names & (t.targets | t.objects)]
+    if causes := (policies[-1:] if effect.subject in after.rejections else []) or own:
+        for trial in causes:
+            trial.effects.append(effect)
+    elif effect.verdict is Verdict.FAILED:
+        for trial in [trial for trial in trials if adds_pods(trial.fix)] or policies or trials:
+            trial.shared_effects.append(effect)
+
+
+def _without_schema(crd: Object) -> Object:
+    """Large schemas take most of the time in which a copy starts."""
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    return {**crd, "spec": {**crd["spec"], "versions": [{**v, "schema": schema} for v in crd["spec"]["versions"]]}}
