@@ -61,8 +61,8 @@ def lines(session: Session, record: Path) -> Iterator[dict[str, Any]]:
     for name in dict.fromkeys(r.cluster for r in model.results if r.check.startswith("AVL-WIF-") and r.tables):
         if patched := [problem for problem in every if problem.fix and problem.cluster == name]:
             try:
-                with session.progress.during(f"{name}: rehearsing the patches on a copy"):
-                    results = select(patched, _runner(session, model, name))
+                session.progress.warn(f"{name}: rehearsing the patches on a copy")
+                results = select(patched, _runner(session, model, name))
             except K8shaError as error:  # it changes no verdict
                 results = {problem.id: RehearsedPatch(Verdict.NOT_EVALUATED, str(error)) for problem in patched}
             yield session.redact({"cluster": name, "patches": {key: patch.as_dict() for key, patch in results.items()}})
@@ -114,7 +114,8 @@ def _checks(problem: Problem) -> set[str]:
 
 def _trial(candidate: Candidate) -> Trial:
     fixes = [fix for _, fix in candidate]
-    return Trial(combine(fixes) or fixes[0], frozenset(problem.object for problem, _ in candidate))
+    objects = frozenset(problem.object for problem, _ in candidate)
+    return Trial(combine(fixes) or fixes[0], objects, sum(map(places_pods, fixes)))
 
 
 def _candidates(fixes: Candidate) -> list[Candidate]:
@@ -137,7 +138,9 @@ def _result(problem: Problem, fix: Fix, trial: Trial, recheck: Recheck, rejectio
     doubts += [] if checked else [f"a copy cannot show that {fixed[0].check} then passes"]
     drains = places_pods(fix) or any(change.kind == "PodDisruptionBudget" for change in fix.changes)
     gains = [trial.drain_gain * drains, trial.loss_gain * places_pods(fix)]
-    parts = [f"after this, {' and '.join(filter(None, gains)) or 'the problem is gone'}"] * bool(checked or any(gains))
+    needs_others = any(gains) and trial.placing_fixes > 1
+    start = "with the other patches of its workload" if needs_others else "after this"
+    parts = [f"{start}, {' and '.join(filter(None, gains)) or 'the problem is gone'}"] * bool(checked or any(gains))
     parts += [f"{remaining[0].check} still fails, so it solves only a part"] if remaining else []
     parts += [f"it replaces a patch that failed ({rejection})"] if fix is not problem.fix else []
     verdict = Verdict.INCONCLUSIVE if doubts else Verdict.PASSED

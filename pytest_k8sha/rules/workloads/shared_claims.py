@@ -33,6 +33,7 @@ def decision(workload: Workload) -> str:
         return f"decide whether it needs another member, and add one only by a procedure that replicates {data}"
     choices = "move the data to a database or object store"
     if state.is_database(workload):
+        data = "its data"  # the same for all databases, so that their entry of the to-do list can show it
         choices = "set up replication with failover, move to an operator or a managed service that does"
     return f"decide how to protect {data}, which more replicas would not replicate: {choices}, or accept the outage"
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import TYPE_CHECKING
@@ -39,6 +39,8 @@ class Trial:
 
     fix: Fix
     objects: frozenset[str] = frozenset()
+    placing_fixes: int = 0
+    """How many of the fixes that it combines place pods."""
     effects: list[Effect] = field(default_factory=list)
     """The failed and inconclusive effects that it causes."""
     shared_effects: list[Effect] = field(default_factory=list)
@@ -55,15 +57,9 @@ class Trial:
         return {str(Key.of_change(change)) for change in self.fix.changes}
 
 
-def adds_pods(fix: Fix) -> bool:
-    return _patches(fix, "spec.replicas", "spec.minReplicas")
-
-
 def places_pods(fix: Fix) -> bool:
-    return adds_pods(fix) or _patches(fix, "spec.template.spec.topologySpreadConstraints")
-
-
-def _patches(fix: Fix, *paths: str) -> bool:
+    """Whether it changes the number of pods, or the nodes that they get."""
+    paths = "spec.replicas", "spec.minReplicas", "spec.template.spec.topologySpreadConstraints"
     return any(value_at(c.body, path) for c in fix.changes if isinstance(c.body, dict) for path in paths)
 
 
@@ -111,15 +107,20 @@ def compare(result: Rehearsal, before: list[Outcome], after: list[Outcome], tria
     """Sets the gains of the trials, and returns what gets worse. The last outcome is that of the upgrade."""
     old, new = _replicas(result.before, before), _replicas(result.after, after)
     blockers = [[b for b in outcomes[-1].blockers if not b.handled] for outcomes in (before, after)]
+    for blocker in blockers[0]:
+        if not any(other.subject == blocker.subject for other in blockers[1]):
+            for trial in _owners(blocker.subject, blocker.related, trials):
+                is_only = not (blockers[0][1:] or blockers[1])
+                trial.drain_gain = "the upgrade finishes" if is_only else "it no longer stops the upgrade"
     for trial in trials:
-        own = trial.targets | trial.objects
-        stops = [[b for b in group if own & {b.subject, *map(str, b.related)}] for group in blockers]
-        if stops[0] and not stops[1] and any(b.subject in trial.targets or places_pods(trial.fix) for b in stops[0]):
-            is_only = stops[0] == blockers[0] and not blockers[1]
-            trial.drain_gain = "the upgrade finishes" if is_only else "it no longer stops the upgrade"
         for (event, workload), (lowest, _) in new.items():
             earlier = old.get((event, workload), (lowest,))[0]
-            if workload in own and event != _UPGRADE and lowest > earlier and not trial.loss_gain:
+            if (
+                workload in trial.targets | trial.objects
+                and event != _UPGRADE
+                and lowest > earlier
+                and not trial.loss_gain
+            ):
                 ready = result.after.source.ready[workload]
                 trial.loss_gain = f"{event} leaves {lowest} of {ready} replicas ready, instead of {earlier}"
     return [*_fewer_replicas(result, old, new), *resilience.new_blockers(before[-1], after[-1])]
@@ -154,20 +155,34 @@ def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterat
 def _attribute(effect: Effect, trials: Sequence[Trial], after: State) -> None:
     """Gives an effect to the patches of its object, unless admission rejects its pods and a patch changed the rules of
     its namespace. If no patch is for the object, all patches that may take its room share the effect."""
-    ref, names = ref_of(effect.subject), {effect.subject, *map(str, effect.related)}
+    ref = ref_of(effect.subject)
     policies = [
         trial
         for trial in trials
         for change in trial.fix.changes
         if ref and change.kind in _ADMISSION_KINDS and (change.namespace or change.name) == ref.namespace
     ]
-    own = [t for t in trials if effect.subject in t.targets] or [t for t in trials if names & (t.targets | t.objects)]
+    own = _owners(effect.subject, effect.related, trials)
     if causes := (policies[-1:] if effect.subject in after.rejections else []) or own:
         for trial in causes:
             trial.effects.append(effect)
     elif effect.verdict is Verdict.FAILED:
-        for trial in [trial for trial in trials if adds_pods(trial.fix)] or policies or trials:
+        nodes = _nodes(after, [effect.subject, *map(str, effect.related)])
+        rivals = [t for t in trials if places_pods(t.fix) and nodes & _nodes(after, t.targets | t.objects)]
+        for trial in rivals or policies or trials:
             trial.shared_effects.append(effect)
+
+
+def _owners(subject: str, related: Iterable[object], trials: Sequence[Trial]) -> list[Trial]:
+    """The patches of an object, or else those for its problems or for the workloads that it selects."""
+    names = {subject, *map(str, related)}
+    return [t for t in trials if subject in t.targets] or [t for t in trials if names & (t.targets | t.objects)]
+
+
+def _nodes(state: State, workloads: Iterable[str]) -> set[str]:
+    """The nodes on which any of the workloads may run."""
+    replicas = (replica for workload in workloads for replica in state.replicas.get(workload, ()))
+    return {node for replica in replicas for node in state.source.matching(*state.source.constraints(replica))}
 
 
 def _without_schema(crd: Object) -> Object:

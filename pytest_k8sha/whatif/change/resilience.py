@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.whatif import outcomes, scenarios, sweep, verdicts
 from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
+from pytest_k8sha.whatif.findings import REMEDIES
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -38,7 +39,8 @@ def new_blockers(before: outcomes.Outcome, after: outcomes.Outcome) -> Iterator[
         if not blocker.handled and not any(blocker.condition or not old.condition for old in earlier):
             text = f"it now blocks the drain of {blocker.node}: {blocker.cause.text}"
             unless = blocker.condition and f"the drain continues if {blocker.condition}"
-            effect = harmful(blocker.subject, text, "blocks-drain", unless=unless)
+            remedy = blocker.cause.remedy or REMEDIES.get(blocker.cause.code, "")
+            effect = harmful(blocker.subject, text, "blocks-drain", unless=unless, remedy=remedy)
             yield effect._replace(related=blocker.related, field=blocker.field)
 
 

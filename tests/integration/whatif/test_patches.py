@@ -1,0 +1,135 @@
+"""`k8sha check` rehearses its patches on a copy, and those that it shows work on the cluster itself."""
+
+from __future__ import annotations
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+import yaml
+
+from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from tests.integration.commands import Home
+from tests.integration.whatif import source_objects as objects
+
+POLICY = """
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: replicas}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [deployments]}]
+  validations: [{expression: "object.metadata.name != 'limited' || object.spec.replicas < 3"}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: replicas}
+spec: {policyName: replicas, validationActions: [Deny]}
+"""
+SKIP = "--skip=AVL-API,AVL-CRT,TEN-ACC,TEN-ESC"
+
+
+def deployment(name, cpu="100m", replicas=1, pod=None, **spec):
+    pod = {"containers": [objects.container(name, cpu)], **(pod or {})}
+    path = f"shop/{name}"
+    return [objects.workload("Deployment", path, pod, replicas=replicas, **spec), objects.service(path)]
+
+
+def pool():
+    """`large` has room on another node only as long as `greedy` has no further pod there."""
+    zones = ("zone-a", "zone-b", "zone-c")
+    labels = [{ZONE: zone, "pool": "small"} for zone in zones]
+    return [objects.node(100 + i, f"small-{i}", labels[i], cpu, "small") for i, cpu in enumerate((16, 4, 4))]
+
+
+def ready(cluster):
+    deployments = cluster.resource("apps/v1", "Deployment").list("shop")
+    return all(item["status"].get("readyReplicas") == item["spec"]["replicas"] for item in deployments)
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    home = Home(tmp_path_factory.mktemp("patches"))
+    try:
+        done = home.run("up", "--cluster", "source=local,nodes=3,zones=3")
+        assert done.code == 0, done.stderr
+        cluster = home.kept("source", Impact.DISRUPT)
+        objects.create_nodes(cluster.client, pool())
+        in_pool = {"nodeSelector": {"pool": "small"}, "tolerations": [objects.taint("small")]}
+        first = {"weight": 100, "preference": objects.node_terms(HOST, "small-0")["nodeSelectorTerms"][0]}
+        preferred = {"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [first]}}}
+        manifests = [
+            objects.manifest("v1", "Namespace", "shop"),
+            *deployment("web"),
+            *deployment("limited"),
+            *deployment("api", replicas=3),
+            objects.budget("shop/api", minAvailable=3),
+            *deployment("large", "3", pod=in_pool | preferred, strategy={"type": "Recreate"}),
+            *deployment("greedy", "1500m", pod=in_pool),
+        ]
+        cluster.apply([*manifests, *yaml.safe_load_all(POLICY)])
+        eventually(lambda: ready(cluster), what="the workloads are ready", timeout=180)
+        yield home
+    finally:
+        home.run("down", "--all")
+
+
+def problems(home, *arguments):
+    done = home.run(*arguments, "--json", timeout=1500, KUBECONFIG=home.kept("source").state.kubeconfig)
+    return {(p["cause"], p["object"].partition("/")[2]): p for p in json.loads(done.stdout)["problems"]}
+
+
+def versions(home):
+    kinds = ("apps/v1", "Deployment"), ("policy/v1", "PodDisruptionBudget")
+    return [(o["metadata"]["name"], o["spec"]) for kind in kinds for o in home.kept("source").resource(*kind).list()]
+
+
+@pytest.fixture(scope="module")
+def rehearsed(home):
+    before = versions(home)
+    result = problems(home, "check", SKIP)
+    assert versions(home) == before, "the cluster was changed"
+    return result
+
+
+def replicas(problem):
+    return problem["fix"]["changes"][0]["body"]["spec"]["replicas"]
+
+
+def test_a_patch_that_works_is_shown_with_its_gain(rehearsed):
+    web, budget = rehearsed["single-replica", "web"], rehearsed["blocks-drain", "api"]
+    assert (web["rehearsal"]["verdict"], replicas(web)) == ("passed", 3)
+    assert "2 of 3 replicas" in web["rehearsal"]["text"]
+    assert (budget["rehearsal"]["verdict"], "upgrade" in budget["rehearsal"]["text"]) == ("passed", True)
+
+
+def test_a_patch_that_admission_rejects_is_replaced_by_the_next_candidate(rehearsed):
+    limited = rehearsed["single-replica", "limited"]
+    assert (limited["rehearsal"]["verdict"], replicas(limited)) == ("passed", 2)
+
+
+def test_a_patch_that_takes_the_room_of_another_workload_is_withheld(rehearsed):
+    greedy = rehearsed["single-replica", "greedy"]
+    assert (greedy["rehearsal"]["verdict"], greedy["fix"]) == ("failed", None)
+    assert "shop/large" in greedy["remedy"]
+
+
+def test_the_script_resolves_the_rehearsed_problems_on_the_cluster(home, rehearsed):
+    assert home.run("fix", "--out=fixes").code == 0
+    kubectl = Finder(Settings.from_environment(), DEFAULT_KUBERNETES).look("kubectl").path
+    kubeconfig = home.kept("source").state.kubeconfig
+    env = home.env | {"KUBECONFIG": kubeconfig, "PATH": f"{Path(kubectl).parent}{os.pathsep}{os.environ['PATH']}"}
+    processes.run(["sh", home.work / "fixes/source/apply.sh"], env=env | {"HOME": str(home.base)}, timeout=600)
+    eventually(lambda: ready(home.kept("source")), what="the workloads are ready", timeout=180)
+    after = problems(home, "check", SKIP, "--no-rehearse-patches", "--out=after")
+    resolved = {key for key, problem in rehearsed.items() if problem["fix"] and not problem["fix"]["partial"]}
+    assert {("single-replica", "web"), ("single-replica", "limited"), ("blocks-drain", "api")} <= resolved
+    assert not resolved & after.keys()
+    assert [key for key, problem in after.items() if key not in rehearsed and not problem["minor"]] == []
+    assert {problem["rehearsal"]["verdict"] for problem in after.values()} == {"not evaluated"}
