@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha import reports
 from pytest_k8sha.core import processes, temporary
 from pytest_k8sha.core.combined_fix import by_workload, combine
-from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.errors import LOG, K8shaError
 from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
@@ -63,8 +63,10 @@ def lines(session: Session, record: Path) -> Iterator[dict[str, Any]]:
             try:
                 session.progress.warn(f"{name}: rehearsing the patches on a copy")
                 results = select(patched, _runner(session, model, name))
-            except K8shaError as error:  # it changes no verdict
-                results = {problem.id: RehearsedPatch(Verdict.NOT_EVALUATED, str(error)) for problem in patched}
+            except Exception as error:  # noqa: BLE001 - no error here may change a verdict
+                reason = str(error).partition(LOG)[0] if isinstance(error, K8shaError) else repr(error)
+                session.progress.warn(session.redact(f"{name}: the patches were not rehearsed: {reason}"))
+                results = {problem.id: RehearsedPatch(Verdict.NOT_EVALUATED, reason) for problem in patched}
             yield session.redact({"cluster": name, "patches": {key: patch.as_dict() for key, patch in results.items()}})
 
 

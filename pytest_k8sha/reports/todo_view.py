@@ -196,8 +196,8 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
                 if change.body is not None:
                     key = repr(change if change.patch_field else change.body)
                     patches[key] = patches.get(key) or fix_text.as_kustomize(change) or fix_text.as_yaml(change)
-                    form = "Kustomize" if change.patch_field else change.patch_type
-                    form = f"{form} patch" if change.action == "patch" else "manifest"
+                    patch_type = "Kustomize" if change.patch_field else change.patch_type
+                    form = f"{patch_type} patch" if change.action == "patch" else "manifest"
                     yield Part("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
     for finding in problem.findings[:FINDINGS]:
         text = f"{cut(finding.subject, 400)}: {finding.seen}" if finding.subject else finding.seen

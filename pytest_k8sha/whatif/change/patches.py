@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from itertools import chain
 from typing import TYPE_CHECKING
 
@@ -52,7 +53,7 @@ class Trial:
     def failure(self) -> Effect | None:
         return next((effect for effect in self.effects if effect.verdict is Verdict.FAILED), None)
 
-    @property
+    @cached_property
     def targets(self) -> set[str]:
         return {str(Key.of_change(change)) for change in self.fix.changes}
 
@@ -112,17 +113,12 @@ def compare(result: Rehearsal, before: list[Outcome], after: list[Outcome], tria
             for trial in _owners(blocker.subject, blocker.related, trials):
                 is_only = not (blockers[0][1:] or blockers[1])
                 trial.drain_gain = "the upgrade finishes" if is_only else "it no longer stops the upgrade"
-    for trial in trials:
-        for (event, workload), (lowest, _) in new.items():
-            earlier = old.get((event, workload), (lowest,))[0]
-            if (
-                workload in trial.targets | trial.objects
-                and event != _UPGRADE
-                and lowest > earlier
-                and not trial.loss_gain
-            ):
-                ready = result.after.source.ready[workload]
-                trial.loss_gain = f"{event} leaves {lowest} of {ready} replicas ready, instead of {earlier}"
+    for (event, workload), (lowest, _) in new.items():
+        if event != _UPGRADE and lowest > (earlier := old.get((event, workload), (lowest,))[0]):
+            ready = result.after.source.ready[workload]
+            gain = f"{event} leaves {lowest} of {ready} replicas ready, instead of {earlier}"
+            for trial in _owners(workload, (), trials):
+                trial.loss_gain = trial.loss_gain or gain
     return [*_fewer_replicas(result, old, new), *resilience.new_blockers(before[-1], after[-1])]
 
 
