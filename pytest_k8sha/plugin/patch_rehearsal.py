@@ -122,10 +122,10 @@ def _trial(candidate: Candidate) -> Trial:
 
 def _candidates(fixes: Candidate) -> list[Candidate]:
     """All fixes of a workload; the most urgent one; its fallback; the others."""
-    first, others = fixes[:1], fixes[1:]
+    first, less_urgent = fixes[:1], fixes[1:]
     problem = first[0][0]
     fallback = next(finding.fix.fallback for finding in problem.findings if finding.fix)
-    candidates = [fixes if others else [], first, [(problem, fallback)] if fallback else [], others]
+    candidates = [fixes if less_urgent else [], first, [(problem, fallback)] if fallback else [], less_urgent]
     return list(filter(None, candidates))
 
 

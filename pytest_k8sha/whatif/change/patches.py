@@ -158,8 +158,8 @@ def _attribute(effect: Effect, trials: Sequence[Trial], after: State) -> None:
         for change in trial.fix.changes
         if ref and change.kind in _ADMISSION_KINDS and (change.namespace or change.name) == ref.namespace
     ]
-    own = _owners(effect.subject, effect.related, trials)
-    if causes := (policies[-1:] if effect.subject in after.rejections else []) or own:
+    owners = _owners(effect.subject, effect.related, trials)
+    if causes := (policies[-1:] if effect.subject in after.rejections else []) or owners:
         for trial in causes:
             trial.effects.append(effect)
     elif effect.verdict is Verdict.FAILED:
