@@ -156,6 +156,7 @@ def render(model: ReportModel, comparison: Comparison | None = None, exceptions:
         exceptions=exceptions,
         anchor_of=anchors.get,
         answers=answer.answers(model),
+        is_whatif=answer.is_whole_run(model),
         heat_map=heat_map,
         usages=usages(model.results),
         fleet=fleet(model.results),
