@@ -8,7 +8,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.kube.objects import condition, value_at
 from pytest_k8sha.clusters.verbs import container_logs, failures
 from pytest_k8sha.clusters.verbs.failures import Failure
 from pytest_k8sha.core.finding import Subject
@@ -28,6 +28,10 @@ CRASH_LOOP_RESTARTS = 2
 """The number of restarts after which a container that is down again counts as crash-looping."""
 NOT_READY = "NotReady"
 _CANNOT_START = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError", "CreateContainerError"}
+_PREEMPT = (
+    "if the node is full, set spec.template.spec.priorityClassName to a class above that of the node's other pods, so "
+    "that the scheduler evicts one of them; otherwise remove the conflict that the scheduler names"
+)
 
 
 @check(
@@ -48,15 +52,20 @@ def check_workloads_run(
     broken_workloads.judge(cluster, judge, inventory)
 
 
+def _desired(workload: Workload) -> int:
+    """The number of pods that a workload should have; for a DaemonSet, the number of nodes that should run one."""
+    return workload.replicas if workload.scalable else int(value_at(workload.obj, "status.desiredNumberScheduled") or 0)
+
+
 def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
     """Returns why a workload lacks replicas, or None if it has them all or its pods may still be starting."""
     pods = inventory.pods_of(workload)
     # An operator's replica count may leave out some of its pods, such as a coordinator.
     expected = sum(not is_terminated(pod) for pod in pods) if workload.derived else 0
-    if sum(map(is_ready, pods)) >= max(workload.replicas, expected):
+    if sum(map(is_ready, pods)) >= max(_desired(workload), expected):
         return None
     unready = [pod for pod in pods if not is_ready(pod) and not is_terminated(pod)]
-    refusal = _creation_failure(inventory, workload, pods) if len(pods) < workload.replicas else None
+    refusal = _creation_failure(inventory, workload, pods) if len(pods) < _desired(workload) else None
     return next(filter(None, [*map(_crash_loop, unready), *map(_stuck, unready), _redacted(refusal)]), None)
 
 
@@ -116,12 +125,18 @@ class BrokenWorkloads:
     def judge(self, cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
         """Reports one finding per workload. For a broken one it includes the container's reason and last log lines."""
         judge.add(unmanaged_pods.left_out(inventory))
-        for workload in inventory.scalable:
+        for workload in (*inventory.scalable, *(w for w in inventory.workloads if not w.scalable)):
             pods, failure = inventory.pods_of(workload), failure_of(inventory, workload)
-            ready = sum(map(is_ready, pods))
-            replicas = f"{ready} of {workload.replicas} replicas are ready" + (
+            ready, desired = sum(map(is_ready, pods)), _desired(workload)
+            replicas = f"{ready} of {desired} replicas are ready" + (
                 f" ({workload.counted})" if workload.counted else ""
             )
+            if not workload.scalable:
+                if failure is None or failure.reason == NOT_READY:  # a node may be joining or down
+                    (judge.ok if ready >= desired > 0 else judge.skip)(workload, replicas)
+                    continue
+                if failure.reason == "Unschedulable":  # its pod can use no other node, so more nodes do not help
+                    failure = replace(failure, remedy=_PREEMPT)
             if failure is None:
                 # Only built-in controllers report why a pod is missing.
                 missing = not workload.builtin and len(pods) < workload.replicas

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import timedelta
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -11,9 +13,10 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.rules.workloads.inventory import without
-from pytest_k8sha.suites.availability.broken_workloads import failure_of
+from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads, failure_of
 from tests.unit.workload_sample import inventory, pods, service, workload
 
 
@@ -80,6 +83,28 @@ def test_a_workload_is_broken_only_for_certain(status: dict[str, Any], reason: s
     pod["status"] = {"containerStatuses": [{"name": "web", **status}]}
     failure = failure_of(inventory(web, pods=[pod]), web)
     assert (failure.reason if failure else None) == reason
+
+
+@pytest.mark.parametrize(
+    ("condition", "verdict"),
+    [
+        pytest.param({"type": "Ready", "status": "True"}, Verdict.PASSED, id="on every node"),
+        pytest.param({"type": "Ready", "status": "False"}, Verdict.NOT_EVALUATED, id="a node is down"),
+        pytest.param({"type": "PodScheduled", "status": "False"}, Verdict.FAILED, id="a node is full"),
+    ],
+)
+def test_a_daemon_set_needs_a_pod_on_each_of_its_nodes(condition: dict[str, str], verdict: Verdict) -> None:
+    """One ready pod is not enough, and the remedy for a full node is a priority."""
+    agent = workload("agent", kind="DaemonSet", replicas=None)
+    agent.obj["status"] = {"desiredNumberScheduled": 2}
+    first, second = pods(agent, "node-0", "node-1")
+    second["metadata"]["creationTimestamp"] = (clock.wall() - timedelta(hours=1)).isoformat()
+    second["status"] = {"conditions": [condition]}
+    judge = Judge()
+    BrokenWorkloads().judge(Mock(), judge, inventory(agent, pods=[first, second]))
+    (finding,) = judge.findings
+    assert finding.verdict is verdict
+    assert ("priorityClassName" in finding.remedy) == (verdict is Verdict.FAILED)
 
 
 def test_a_workload_whose_pods_are_refused_is_broken() -> None:
