@@ -152,7 +152,11 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
         plain = (full or {}).get("matchLabels") or {}
         if next(targets.specs.select(full), None):
             passed = Finding.passed(obj, f"selects {text(selector)}")
-            yield _ports(obj, (spec for _, spec in targets.specs.select(full))) if is_service else passed
+            if is_service:
+                running = [workload for workload in targets.workloads.select(full) if workload.replicas]
+                yield _too_wide(obj, running) or _ports(obj, (spec for _, spec in targets.specs.select(full)))
+            else:
+                yield passed
         elif reason := targets.expected_empty(obj, plain):
             yield Finding.skipped(obj, reason)
         else:
@@ -182,6 +186,34 @@ def _likeness(actual: str, expected: str) -> float:
     if not actual or actual == expected:
         return float(bool(actual))
     return SequenceMatcher(None, actual, expected).ratio()
+
+
+def _too_wide(service: Object, workloads: list[Workload]) -> Finding | None:
+    """Finds a selected workload that declares other ports, but not the numeric target port that another one declares.
+
+    Every selected pod is an endpoint for a number, but not for a name. Pods that declare no port may listen on any,
+    and the clients of a headless Service choose among its pods.
+    """
+    spec = service["spec"]
+    if len(workloads) < 2 or spec.get("clusterIP") == "None":
+        return None
+    declared = [
+        (w, {p.get("containerPort") for c in long_running(w.pod) for p in c.get("ports") or []}) for w in workloads
+    ]
+    for target in (port.get("targetPort") or port.get("port") for port in spec.get("ports") or []):
+        server = next((workload for workload, ports in declared if target in ports), None)
+        other = next((workload for workload, ports in declared if ports and target not in ports), None)
+        if server and other:
+            return Finding.failed(
+                service,
+                f"{server} declares port {target}, but {other} does not, and also gets a share of the connections",
+                rule="each workload that a Service selects has its target ports",
+                remedy=f"if {other} listens on port {target}, declare it; otherwise add to spec.selector a label "
+                "that all the pods with this port have, and its pods lack",
+                field="spec.ports",
+                code=f"unknown-target-port:{target}",
+            )
+    return None
 
 
 def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:

@@ -45,6 +45,31 @@ def test_a_daemon_set_has_no_replicas() -> None:
     assert not list(references.replicas(inventory(workload(kind="DaemonSet", replicas=None)), 2))
 
 
+@pytest.mark.parametrize(
+    ("ports", "replicas", "spec", "passes"),
+    [
+        pytest.param([8700], 1, {}, False, id="another port"),
+        pytest.param([8700], 1, {"ports": [{"port": 8080}]}, False, id="default target"),
+        pytest.param([8700, 8080], 1, {}, True, id="a canary"),
+        pytest.param([], 1, {}, True, id="no declared port"),
+        pytest.param([8700], 0, {}, True, id="scaled to 0"),
+        pytest.param([8700], 1, {"clusterIP": "None"}, True, id="headless"),
+        pytest.param([8700], 1, {"ports": [{"port": 80, "targetPort": "http"}]}, True, id="named target"),
+    ],
+)
+def test_a_service_selects_no_workload_without_its_port(
+    ports: list[int], replicas: int, spec: dict[str, Any], passes: bool
+) -> None:
+    """A second workload with the same label gets connections to a numeric port, whether it has that port or not."""
+    pod = {"containers": [{"name": "dashboard", "ports": [{"containerPort": port} for port in ports]}]}
+    found = inventory(
+        workload(pod=POD),
+        workload("dashboard", replicas=replicas, labels={"app": "web"}, pod=pod),
+        services=[service(**{"ports": [{"port": 80, "targetPort": 8080}], **spec})],
+    )
+    assert verdicts(references.selectors(found)) == {"Service shop/web": passes}
+
+
 def test_a_service_finds_pods_and_ports() -> None:
     """A miss shows the nearest labels; an unknown port name is a breach; without a selector there is no subject."""
     found = inventory(
