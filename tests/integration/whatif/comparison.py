@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.twin import provider, reader
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.rules.workloads.topology import claim_names
 from pytest_k8sha.whatif import sweep
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.outcomes import Effect, Outcome, Scenario
@@ -94,9 +95,18 @@ def compare(
     for nodes, of_setup in zip(targets.values(), rows, strict=True):
         for row in of_setup:
             hit = nodes if fault in {"drain", "node", "zone"} else ()
+            if row.cause in rule_verdicts.SHORTAGES and _loses_volume(snapshot, row, hit):
+                row.cause = rule_verdicts.PLACEMENT  # the scheduler names only the first filter that refuses a node
             row.rule = rules.verdict(row.setup.namespace, row.workload, row.cause, hit, is_rollout=fault == ROLLOUT)
             result.append(row)
     return result
+
+
+def _loses_volume(snapshot: ClusterSnapshot, row: Comparison, down: Collection[str]) -> bool:
+    """Whether a pod of the workload has a volume that no remaining node can mount."""
+    pods = (pod for pod in snapshot["pods"] if pod["metadata"]["namespace"] == row.setup.namespace)
+    claims = {claim for pod in pods if labels_of(pod)["app"] == row.workload for claim in claim_names(pod["spec"])}
+    return any(nodes <= {*down} for claim, nodes in row.setup.nodes_by_claim.items() if claim in claims)
 
 
 def _rehearse_rollouts(snapshot: ClusterSnapshot, setups: Sequence[SetUp], journal: Journal) -> set[tuple[str, str]]:

@@ -79,6 +79,16 @@ class SetUp:
         """The workloads that a rollout restarts."""
         return [obj for obj in self.objects if obj["kind"] in {"Deployment", "StatefulSet"}]
 
+    @property
+    def nodes_by_claim(self) -> dict[str, set[str]]:
+        """The nodes that can mount each claim."""
+        result = {}
+        for spec in (obj["spec"] for obj in self.objects if obj["kind"] == "PersistentVolume"):
+            [rule] = spec["nodeAffinity"]["required"]["nodeSelectorTerms"][0]["matchExpressions"]
+            nodes = (node for node in self.nodes if labels_of(node)[rule["key"]] in rule["values"])
+            result[spec["claimRef"]["name"]] = set(map(name_of, nodes))
+        return result
+
     def targets(self, fault: str) -> tuple[str, ...]:
         """The nodes that a fault hits."""
         rng = random.Random(f"{self.seed} {fault}")  # noqa: S311 - reproducible

@@ -21,6 +21,8 @@ _OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "effect": "NoSche
 """With this effect, it releases the pods that are stuck in Terminating, and evicts no others."""
 RESTART = {"spec": {"template": {"metadata": {"annotations": {"example.com/restarted": "true"}}}}}
 """The patch that starts a rollout."""
+_NONE_DISRUPTED = {"status": {"disruptedPods": None, "currentHealthy": 0}}
+"""The wrong count shows when the controller has calculated the status again."""
 QUOTA = "the quota is used up"
 _UNCOUNTABLE = {"Job", "DaemonSet", CUSTOM_OWNERS[1]}
 """The owners without a scale subresource."""
@@ -78,6 +80,7 @@ class LiveSetUp:
                 self._replicas[name] = min(ready[name], self._replicas[name] - 1)
                 self._patch(name, {"spec": {"replicas": self._replicas[name]}})
             ready = self._settle()
+        ready = self._settle()  # the scheduler may have placed a Pending pod since
         if self.setup.spare_quota is not None:
             self._quota = max(0, ready.total() + self.setup.spare_quota)
             spec = {"hard": {"pods": str(self._quota)}}
@@ -179,6 +182,9 @@ class LiveSetUp:
         for budget in budgets.list(self._namespace):
             name, status = budget["spec"]["selector"]["matchLabels"]["app"], budget["status"]
             expected = {"currentHealthy": ready[name], "disruptedPods": None}
+            if status.get("disruptedPods"):
+                # The evicted pods are gone. If one was replaced under its name at once, the entry stays for 2 minutes.
+                budgets.patch(name_of(budget), _NONE_DISRUPTED, self._namespace, subresource="status")
             if ready[name] and not isinstance(budget["spec"].get("minAvailable"), int):
                 if self._kind(name) in _UNCOUNTABLE:
                     assert condition(budget, "DisruptionAllowed").get("reason") == "SyncFailed", status

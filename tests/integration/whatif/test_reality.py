@@ -21,7 +21,7 @@ FIRST = int(os.environ.get("K8SHA_TEST_SEED", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("K8SHA_TEST_SETUPS", "10")))
 FAULTS = comparison.FAULTS if "K8SHA_TEST_SETUPS" in os.environ else ("drain", "upgrade", "zone", "rollout")
 """Each round of losses waits up to 25 seconds for the controllers, so the short run has only one."""
-PER_CLUSTER = 25
+PER_CLUSTER = 40
 OPTIONS = {
     "nodes": 1,
     "audit": "none",

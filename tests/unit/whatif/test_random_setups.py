@@ -67,17 +67,18 @@ def test_the_cause_of_a_real_failure(refusals: list[str], blocks: bool, cause: s
         ("placement", ["node-0"], False, Verdict.PASSED),
         ("placement", [], True, Verdict.PASSED),
         ("resources", ["node-0"], False, Verdict.FAILED),
-        ("resources", ["node-0", "node-3"], False, Verdict.NOT_EVALUATED),
-        ("quota", ["node-0"], False, Verdict.NOT_EVALUATED),
+        ("resources", ["node-0", "node-3"], False, Verdict.FAILED),
+        ("volume limit", ["node-0"], False, Verdict.FAILED),
+        ("quota", ["node-0"], False, Verdict.PASSED),
     ],
 )
 def test_a_rule_answers_only_for_its_cause(cause: str, down: list[str], is_rollout: bool, expected: Verdict) -> None:
     """The budget blocks, and the nodes have no resources. Neither excuses a wrong verdict about placement."""
     subject = Workload({**workload("w0", pod={"containers": [build.container("app")]}).obj, "apiVersion": "apps/v1"})
     own = [pod | {"spec": subject.pod | pod["spec"]} for pod in pods(subject, "node-0", "node-1", "node-2")]
-    rules = rule_verdicts.Rules(
-        Inventory([subject], nodes=nodes(6), pods=own, budgets=[budget("w0-0", "w0", maxUnavailable=0)])
-    )
+    inventory = Inventory([subject], nodes=nodes(6), pods=own, budgets=[budget("w0-0", "w0", maxUnavailable=0)])
+    inventory.objects = lambda _, kind: [build.manifest("v1", kind, "shop")] if kind == "Namespace" else []
+    rules = rule_verdicts.Rules(inventory)
     assert rules.verdict("shop", "w0", cause, down, is_rollout=is_rollout) is expected
 
 
