@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_terminated, name_of, value_at
+from pytest_k8sha.clusters.kube.objects import is_terminated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import node_affinity
@@ -21,9 +21,9 @@ from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.results import listed
 from pytest_k8sha.rules.workloads.scheduling import Obstacle, Scheduling
-from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, REQUIRED, Term, terms_of
+from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, terms_of
 from pytest_k8sha.rules.workloads.taints import tolerates
-from pytest_k8sha.rules.workloads.topology import PLACES, Topology, Volume
+from pytest_k8sha.rules.workloads.topology import PLACES, REHEARSE, Topology, Volume
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 
 RULE = "a required spread constraint leaves room for the replacement of a lost replica"
 ONE_REPLICA = "one replica cannot be spread (see AVL-WRK-001)"
-REHEARSE = "`k8sha whatif` asks the real scheduler"
 UNREACHABLE = [{"key": "node.kubernetes.io/unreachable", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
 
 MISSPELT_KEY = re.compile(
@@ -226,9 +225,7 @@ class _Replacement:
         lasting = [t for t in self._spec.get("tolerations") or () if t.get("tolerationSeconds") is None]
         if any(tolerates(toleration, taint) for toleration in lasting for taint in UNREACHABLE):
             yield self._skipped(HOST, "its pods tolerate an unreachable node, so a lost replica may stay on it")
-        neighbours = [name_of(pod) for pod in topology.other_pods(workload)]
-        if neighbours or value_at(workload.pod, f"affinity.podAffinity.{REQUIRED}"):
-            cause = f"other pods, such as {neighbours[0]}" if neighbours else "its required pod affinity"
+        if cause := topology.dependence(workload):
             yield Finding.inconclusive(workload, f"the node of a replacement also depends on {cause}; {REHEARSE}")
             return
         pods = [pod for pod in self._inventory.pods_of(workload) if not is_terminated(pod)]

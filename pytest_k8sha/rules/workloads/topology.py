@@ -16,6 +16,7 @@ from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, Term, terms_of
 from pytest_k8sha.rules.workloads.taints import admits
 
 PLACES = {HOST: "node", ZONE: "zone"}
+REHEARSE = "`k8sha whatif` asks the real scheduler"
 
 ZONE_KEYS = (ZONE, "failure-domain.beta.kubernetes.io/zone")
 NODE_KEYS = (HOST, node_affinity.NODE_NAME)
@@ -153,6 +154,12 @@ class Topology:
             pods += [pod for pod in inventory.pods if ports.intersection(Workload(pod, pod).host_ports)]
         its_pods = set(map(id, inventory.pods_of(workload)))
         return [pod for pod in pods if not (id(pod) in its_pods or is_terminated(pod) or is_being_deleted(pod))]
+
+    def dependence(self, workload: Workload) -> str:
+        """Names the pods that also decide which node accepts a new pod of the workload; empty if there are none."""
+        if pods := self.other_pods(workload):
+            return f"other pods, such as {pods[0]['metadata']['name']}"
+        return "its required pod affinity" if value_at(workload.pod, f"affinity.podAffinity.{REQUIRED}") else ""
 
     def canonical_key(self, key: str) -> str:
         """`ZONE` for a label that divides the nodes into the same zones, such as that of a CSI driver; else the key."""

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 
 _GROUPS = {
     "CSIDriver": "storage.k8s.io",
+    "CSINode": "storage.k8s.io",
     "PriorityClass": "scheduling.k8s.io",
     "ResourceClaim": "resource.k8s.io",
     "ResourceClaimTemplate": "resource.k8s.io",

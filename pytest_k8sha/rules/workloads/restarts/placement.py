@@ -7,23 +7,28 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from functools import cached_property
-from itertools import islice
+from functools import cache, cached_property
+from itertools import product
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import is_being_deleted
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import node_affinity, pod_resources
+from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.objects import is_ready, is_terminated, labels_of, value_at
+from pytest_k8sha.rules.workloads.objects import is_ready, is_terminated, labels_of, owner_of, value_at
 from pytest_k8sha.rules.workloads.restarts import kubelet
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, claim_names
+from pytest_k8sha.rules.workloads.spread_terms import required_terms
 from pytest_k8sha.rules.workloads.taints import admits
+from pytest_k8sha.rules.workloads.topology import PLACES, REHEARSE, Topology
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 
 DEFAULT_SCHEDULERS = {None, "default-scheduler", "gke.io/optimize-utilization-scheduler"}
+_SLOT, _UNLIMITED = "a volume slot of CSI driver {}", 10**12
 
 
 class Placement:
@@ -39,7 +44,8 @@ class Placement:
             for label in (*labels_of(node).items(), (node_affinity.NODE_NAME, name)):
                 self._by_label[label].add(name)
         self._searches: dict[str, set[str]] = {}
-        self._free_by_priority: dict[float, dict[str, Counter[str]]] = {}
+        self._topology = Topology(inventory)
+        self._free, self._moving, self._room = cache(self._unused), cache(self._movable), cache(self._search_room)
 
     def matching(self, pod: NextPod) -> Iterator[Finding]:
         """Check node selectors, required node affinity, taints, the node affinity of volumes, and the kubelet."""
@@ -60,22 +66,23 @@ class Placement:
         yield pod.passed("a node matches its pods")
 
     def room(self, pod: NextPod) -> Iterator[Finding]:
-        """Check that each replica, taken alone, fits on a matching node other than its current one."""
+        """Check that each replica fits on another matching node. Only a replica that does not even fit alone fails."""
         if not pod.workload.scalable or pod.spec.get("schedulerName") not in DEFAULT_SCHEDULERS:
             yield pod.skipped("the default scheduler does not move its pods")
             return
-        free, movable = self._free(self._priority(pod)), False
+        priority, result = self._priority(pod), pod.skipped("no other node matches it")
+        free, doubts = self._free(priority), list[Finding]()
         for spec, volumes, current in self._replicas(pod):
             candidates = self._candidates(pod, spec, volumes)
             if not candidates or (len(candidates) == 1 and candidates <= current):
                 continue
-            movable, needed = True, _needs(spec)
-            fitting = set(islice((n for n in candidates if all(free[n][r] >= v for r, v in needed.items())), 2))
+            result, needed = pod.passed("another node has room for a replica"), self._needs(spec, pod.namespace)
+            fitting, crowded = self._room(frozenset(candidates), priority, **needed)
             if len(fitting) < 2 and fitting <= current:
                 scarce = {r for r, value in needed.items() if any(free[n][r] < value for n in candidates)}
                 requests = pod_resources.requests(spec)
                 amounts = (
-                    f"{pod_resources.show(r, requests[r])} {r}" if r in requests else "a pod slot"
+                    f"{pod_resources.show(r, requests[r])} {r}" if r in requests else r.replace("pods", "a pod slot")
                     for r in sorted(scarce)
                 )
                 observation = f"a replica needs {' and '.join(amounts)}, which no other matching node has free"
@@ -85,7 +92,32 @@ class Placement:
                 else:
                     yield self._unless_autoscaled(pod, spec, volumes, failure)
                 return
-        yield pod.passed("another node has room for a replica") if movable else pod.skipped("no other node matches it")
+            if not doubts and (doubt := self._doubt(pod, crowded, has_full_nodes=fitting != candidates)):
+                doubts.append(self._unless_autoscaled(pod, spec, volumes, doubt))
+        yield from doubts or [result]
+
+    def _doubt(self, pod: NextPod, crowded: dict[str, str], *, has_full_nodes: bool) -> Finding | None:
+        """Why the room that another node has now may not be there for the replica."""
+        rivals = "a replica fits on another node, but the pods of {} {} may not all fit elsewhere; " + REHEARSE
+        if HOST in crowded:
+            return pod.unknown(rivals.format("node", crowded[HOST]))
+        if has_full_nodes and (required_terms(pod.workload) or self._topology.dependence(pod.workload)):
+            return pod.skipped(f"its scheduling constraints may exclude the nodes that have room; {REHEARSE}")
+        return pod.skipped(rivals.format("zone", *crowded.values())) if crowded else None
+
+    def _search_room(self, nodes: frozenset[str], priority: float, /, **needed: int) -> tuple[set[str], dict[str, str]]:
+        """The nodes with room for a pod, and by topology key, a domain whose pods could fill the others first."""
+        free, crowded = self._free(priority), dict[str, str]()
+        fitting = {node for node in nodes if all(free[node][r] >= value for r, value in needed.items())}
+        for key, (resource, value) in product(PLACES, needed.items()):
+            domains, moving = self._inventory.domains_by_node(key), self._moving(key, priority)
+            spare = dict.fromkeys(sorted(domains[node] for node in nodes & domains.keys()), 0)
+            for node in fitting & domains.keys():
+                spare[domains[node]] += free[node][resource] - value + 1
+            total = sum(spare.values())
+            if len(spare) > 1 and (names := [d for d in spare if moving[d][resource] - value >= total - spare[d]]):
+                crowded[key] = names[0]
+        return fitting, crowded
 
     def _replicas(self, pod: NextPod) -> Iterator[tuple[Object, list[Object], set[str]]]:
         """Yield each distinct spec, the node constraints of its volumes, and the nodes that run it now."""
@@ -164,33 +196,51 @@ class Placement:
         return float(settings.get("priority") or settings.get("value") or 0) if preempts else float("-inf")
 
     @cached_property
-    def _used(self) -> dict[tuple[str, int], Counter[str]]:
-        """The requests of the pods in all namespaces, by node and priority."""
-        used: defaultdict[tuple[str, int], Counter[str]] = defaultdict(Counter)
+    def _used(self) -> dict[tuple[str, int, bool], Counter[str]]:
+        """The requests of the pods in all namespaces, by node, priority, and whether they move to another node."""
+        used: defaultdict[tuple[str, int, bool], Counter[str]] = defaultdict(Counter)
         for pod in self._inventory.objects("", "Pod"):
             spec = pod["spec"]
-            if spec.get("nodeName") in self._nodes and not (
-                is_terminated(pod) or "deletionTimestamp" in pod["metadata"]
-            ):
-                used[spec["nodeName"], spec.get("priority", 0)].update(_needs(spec))
+            if spec.get("nodeName") in self._nodes and not (is_terminated(pod) or is_being_deleted(pod)):
+                key = spec["nodeName"], spec.get("priority", 0), owner_of(pod).get("kind") not in {"DaemonSet", "Node"}
+                used[key].update(self._needs(spec, pod["metadata"]["namespace"]))
         return used
 
-    def _free(self, priority: float) -> dict[str, Counter[str]]:
-        if priority not in self._free_by_priority:
-            free = {
-                name: Counter(_thousandths(pod_resources.amounts(value_at(node, "status.allocatable"))))
-                for name, node in self._nodes.items()
-            }
-            for (name, level), used in self._used.items():
-                if level >= priority:
-                    free[name].subtract(used)
-            self._free_by_priority[priority] = free
-        return self._free_by_priority[priority]
+    @cached_property
+    def _volume_limits(self) -> dict[str, dict[str, int]]:
+        """For each CSI driver that limits its volumes, the limit by node."""
+        limits: defaultdict[str, dict[str, int]] = defaultdict(dict)
+        for name, node in self._lookup.by_name("CSINode").items():
+            for driver in value_at(node, "spec.drivers") or ():
+                if (count := value_at(driver, "allocatable.count")) is not None:
+                    limits[_SLOT.format(driver["name"])][name] = 1000 * count
+        return limits
+
+    def _needs(self, spec: Object, namespace: str) -> dict[str, int]:
+        volumes = (self._lookup.volume_of(claim, namespace) for claim in claim_names(spec) if self._volume_limits)
+        slots = Counter(_SLOT.format(value_at(volume, "spec.csi.driver")) for volume in volumes)
+        limited = {slot: 1000 * count for slot, count in slots.items() if slot in self._volume_limits}
+        return _thousandths(pod_resources.requests(spec)) | {"pods": 1000} | limited
+
+    def _unused(self, priority: float) -> dict[str, Counter[str]]:
+        free = {
+            name: Counter(_thousandths(pod_resources.amounts(value_at(node, "status.allocatable"))))
+            + Counter({slot: limits.get(name, _UNLIMITED) for slot, limits in self._volume_limits.items()})
+            for name, node in self._nodes.items()
+        }
+        for (name, level, _), used in self._used.items():
+            if level >= priority:
+                free[name].subtract(used)
+        return free
+
+    def _movable(self, key: str, priority: float) -> dict[str, Counter[str]]:
+        """For each domain, the requests of its pods that move, except those below ``priority``."""
+        moving: defaultdict[str, Counter[str]] = defaultdict(Counter)
+        for (name, level, moves), used in self._used.items():
+            if moves and level >= priority:
+                moving[self._inventory.domains_by_node(key).get(name, "")].update(used)
+        return moving
 
 
 def _thousandths(amounts: pod_resources.Amounts) -> dict[str, int]:
     return {name: value.numerator * 1000 // value.denominator for name, value in amounts.items() if value}
-
-
-def _needs(spec: Object) -> dict[str, int]:
-    return _thousandths(pod_resources.requests(spec)) | {"pods": 1000}

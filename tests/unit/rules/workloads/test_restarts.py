@@ -62,6 +62,10 @@ def running(mutation: Json | None = None, **fields: Any) -> list[Json]:
     ]
 
 
+def owned_by(kind: str, name: str) -> Json:
+    return {"ownerReferences": [{"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": name, "controller": True}]}
+
+
 def codes(results: Iterable[Finding]) -> list[str]:
     return [result.code or str(result.verdict) for result in results]
 
@@ -172,6 +176,56 @@ def test_room_counts_other_namespaces_and_preemption(priority: int, expected: st
     assert codes(setup.placement.room(setup.pod)) == [expected]
 
 
+def room(*objects: Json) -> list[str]:
+    setup = Setup(*objects)
+    return codes(setup.placement.room(setup.pod))
+
+
+def neighbour(on: str, cpu: str, kind: str = "ReplicaSet", **spec: Any) -> Json:
+    spec |= {"nodeName": on, "containers": [container(cpu)]}
+    return obj("Pod", f"neighbour-{on}", metadata=owned_by(kind, "other"), spec=spec)
+
+
+@pytest.mark.parametrize(
+    ("other", "spare", "expected"),
+    [
+        (neighbour("a", "1"), "1500m", "inconclusive"),
+        (neighbour("a", "1"), "2", "passed"),
+        (neighbour("a", "1", "DaemonSet"), "1500m", "passed"),
+        (neighbour("a", "1", priority=-1), "1500m", "passed"),
+    ],
+)
+def test_the_pods_of_a_node_compete_for_the_room_of_the_others(other: Json, spare: str, expected: str) -> None:
+    assert room(*running(), other, node("a"), node("b", spare)) == [expected]
+
+
+@pytest.mark.parametrize(("spare", "expected"), [("1", "not evaluated"), ("2", "passed")])
+def test_room_for_the_pods_of_a_node_is_no_pass_for_those_of_its_zone(spare: str, expected: str) -> None:
+    same_zone = merge(node("b"), {"metadata": {"labels": {ZONE: "a"}}})
+    assert room(*running(), neighbour("b", "1"), node("a"), same_zone, node("c", spare)) == [expected]
+
+
+@pytest.mark.parametrize(("cpu", "expected"), [("500m", "not evaluated"), ("2", "passed")])
+def test_constraints_may_leave_only_the_nodes_without_room(cpu: str, expected: str) -> None:
+    spread = [{"topologyKey": ZONE, "labelSelector": {"matchLabels": {"app": "db"}}}]
+    nodes = node("a"), node("b"), node("c", cpu)
+    assert room(*running(topologySpreadConstraints=spread), *nodes) == [expected]
+    assert room(*running(), *nodes) == ["passed"]
+
+
+@pytest.mark.parametrize(("limit", "expected"), [({"count": 1}, "no-room"), ({"count": 2}, "passed"), ({}, "passed")])
+def test_a_node_at_the_volume_limit_of_a_driver_has_no_room(limit: Json, expected: str) -> None:
+    objects = [node("a", "9"), node("b", "9")]
+    for name, allocatable in (("a", {"count": 8}), ("b", limit)):
+        objects += [
+            obj("CSINode", name, "", spec={"drivers": [{"name": "disk", "allocatable": allocatable}]}),
+            obj("PersistentVolumeClaim", name, spec={"volumeName": name}),
+            obj("PersistentVolume", name, "", spec={"csi": {"driver": "disk"}}),
+        ]
+    own, other = ([{"name": "data", "persistentVolumeClaim": {"claimName": name}}] for name in "ab")
+    assert room(*running(volumes=own), neighbour("b", "1", volumes=other), *objects) == [expected]
+
+
 def test_a_new_taint_blocks_a_pod_unless_an_autoscaler_can_add_a_node() -> None:
     objects = [*running(), node("a", taints=[{"key": "gpu", "effect": "NoSchedule"}])]
     pool = obj("NodePool", "default", "", spec={"template": {"spec": {"requirements": []}}})
@@ -187,10 +241,6 @@ def test_a_webhook_that_admits_dns_must_not_need_it(policy: str, expected: str) 
     webhook = {"name": "w", "rules": POD_RULES, "objectSelector": {"matchLabels": labels}}
     hook = Hook("w", webhook, (server,), obj("Namespace", "shop", ""), obj("Service", "w"))
     assert codes(ColdStart(Setup(workload).lookup, [hook], [dns, server], []).results(())) == [expected] * 2
-
-
-def owned_by(kind: str, name: str) -> Json:
-    return {"ownerReferences": [{"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": name, "controller": True}]}
 
 
 @pytest.mark.parametrize(
