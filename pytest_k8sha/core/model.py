@@ -81,6 +81,7 @@ class Purpose(StrEnum):
     DNS = "dns"
     ENTRY_POINT = "entry-point"
     DATABASE = "database"
+    EPHEMERAL_DATABASE = "database-without-volume"
 
 
 class Verdict(StrEnum):

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import LOG, K8shaError
 from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.reports import findings
+from pytest_k8sha.reports import findings, fix_text
 from pytest_k8sha.reports.model import RehearsedPatch
 from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.rules.check_index import bundled_checks
@@ -138,12 +138,15 @@ def _result(problem: Problem, fix: Fix, trial: Trial, recheck: Recheck, rejectio
         return RehearsedPatch(Verdict.FAILED, f"{remaining[0].check} still fails after it")
     doubts = [_text(effect, problem) for effect in trial.effects]
     doubts += [] if checked else [f"a copy cannot show that {fixed[0].check} then passes"]
+    if any(change.kind == "NetworkPolicy" or change.api_version.startswith("rbac.") for change in fix.changes):
+        doubts.append("a copy cannot show whether an application needs the access that it removes")
     drains = places_pods(fix) or any(change.kind == "PodDisruptionBudget" for change in fix.changes)
     gains = [trial.drain_gain * drains, trial.loss_gain * places_pods(fix)]
+    gone = f"{'a part of ' * bool(remaining or fix_text.unresolved(problem))}the problem is gone"
     needs_others = any(gains) and trial.placing_fixes > 1
     start = "with the other patches of its workload" if needs_others else "after this"
-    parts = [f"{start}, {' and '.join(filter(None, gains)) or 'the problem is gone'}"] * bool(checked or any(gains))
-    parts += [f"{remaining[0].check} still fails, so it solves only a part"] if remaining else []
+    parts = [f"{start}, {' and '.join(filter(None, gains)) or gone}"] * bool(checked or any(gains))
+    parts += [f"{remaining[0].check} still fails"] if remaining else []
     parts += [f"it replaces a patch that failed ({rejection})"] if fix is not problem.fix else []
     verdict = Verdict.INCONCLUSIVE if doubts else Verdict.PASSED
     return RehearsedPatch(verdict, "; ".join([*parts, *doubts[:1]]), None if fix is problem.fix else fix)

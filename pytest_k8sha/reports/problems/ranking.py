@@ -18,6 +18,7 @@ _OUTAGES = {
     Purpose.DNS: "no pod can resolve names",
     Purpose.ENTRY_POINT: "requests from outside the cluster fail",
     Purpose.DATABASE: "clients cannot reach the data",
+    Purpose.EPHEMERAL_DATABASE: "there is no persistent volume, so any data is lost",
 }
 
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Purpose
-from pytest_k8sha.rules.workloads.objects import labels_of
-from pytest_k8sha.rules.workloads.state import is_database
+from pytest_k8sha.rules.workloads.objects import labels_of, value_at
+from pytest_k8sha.rules.workloads.state import DATA_PORTS, is_cache, is_database
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 _WEB_PORTS = {80, 443}
+_POD_VOLUMES = {"name", "configMap", "downwardAPI", "emptyDir", "ephemeral", "image", "projected", "secret"}
 
 
 def purposes(inventory: Inventory) -> dict[str, Purpose]:
@@ -24,8 +25,13 @@ def _purpose(inventory: Inventory, workload: Workload) -> Purpose | None:
     services = inventory.fronts_of(workload)
     if any(map(_is_cluster_dns, inventory.services_of(workload))):
         return Purpose.DNS
-    if is_database(workload) and (workload.kind != "Deployment" or _has_claim(workload)):
-        return Purpose.DATABASE
+    ports = {port.get("port") for service in services for port in value_at(service, "spec.ports") or ()}
+    is_persistent = _is_persistent(workload)
+    if is_database(workload) or (is_persistent and ports and ports <= DATA_PORTS):
+        if not (is_persistent or is_cache(workload)):
+            return Purpose.EPHEMERAL_DATABASE
+        if is_persistent or workload.kind != "Deployment":
+            return Purpose.DATABASE
     if any(map(_is_external, services)) or _WEB_PORTS.intersection(workload.host_ports):
         return Purpose.ENTRY_POINT
     return None
@@ -35,9 +41,10 @@ def _is_cluster_dns(service: Object) -> bool:
     return service["metadata"].get("namespace") == "kube-system" and labels_of(service).get("k8s-app") == "kube-dns"
 
 
-def _has_claim(workload: Workload) -> bool:
-    """A Deployment without one is only a cache."""
-    return any("persistentVolumeClaim" in volume for volume in workload.pod.get("volumes") or ())
+def _is_persistent(workload: Workload) -> bool:
+    """Whether it has a volume that may outlive its pod."""
+    sources = {source for volume in workload.pod.get("volumes") or () for source in volume}
+    return bool(workload.spec.get("volumeClaimTemplates") or sources - _POD_VOLUMES)
 
 
 def _is_external(service: Object) -> bool:

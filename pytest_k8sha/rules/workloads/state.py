@@ -23,6 +23,8 @@ _DATABASE = re.compile(
     r"|dragonfly|memcached|rabbitmq|kafka|redpanda|nats|activemq|mosquitto|etcd|zookeeper|elasticsearch|opensearch|solr"
     r"|cassandra|scylla|clickhouse|cockroach|couchdb|influxdb|neo4j|qdrant|minio)\b"
 )
+_CACHE = re.compile(r"\b(redis|valkey|keydb|dragonfly|memcached|nats|mosquitto)\b")
+_CACHE_PORTS = {1883, 4222, 6379, 11211}
 _PROXY = re.compile("proxy|bouncer|pgpool|pgcat|router|maxscale|mongos|envoy|nginx|traefik")
 _TOOL = re.compile(r"\b(exporter|operator|ui|dashboards?|console|client|backup)\b")
 _DATA_PATH = re.compile(r"^/var/lib/|^/bitnami/|\b(data|db|database|storage|uploads?|sessions?)\b")
@@ -54,6 +56,12 @@ def is_database(workload: Workload) -> bool:
         if is_server:
             return True
     return False
+
+
+def is_cache(workload: Workload) -> bool:
+    """Whether a database is one that often keeps its data only in memory."""
+    ports = {port.get("containerPort") for container in workload.containers for port in container.get("ports") or []}
+    return bool(ports & _CACHE_PORTS) or any(_CACHE.search(program_of(c)) for c in workload.containers)
 
 
 def data_volumes(workload: Workload) -> list[str]:

@@ -100,6 +100,12 @@ def test_what_a_copy_cannot_show_is_never_a_pass():
         assert (shown.rehearsal.verdict, bool(shown.fix)) == (Verdict.INCONCLUSIVE, True)
 
 
+def test_a_patch_that_removes_access_is_only_partly_rehearsed():
+    fix = Fix("Delete it.", (Change("delete", "rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "ci"),))
+    (shown,), _ = rehearse([failed("TEN-ACC-001", finding("ClusterRoleBinding ci", fix=fix.as_dict()))])
+    assert (shown.rehearsal.verdict, shown.fix) == (Verdict.INCONCLUSIVE, fix)
+
+
 def test_the_rehearsal_of_an_earlier_run_does_not_vouch_for_a_newer_patch():
     model = model_of(single("a"))
     model.patches = {

@@ -9,6 +9,7 @@ from pytest_k8sha.rules.workloads.purposes import purposes
 
 WEB = {"image": "shop", "ports": [{"containerPort": 8080}]}
 REDIS = {"image": "redis", "ports": [{"containerPort": 6379}]}
+MONGO = {"image": "mongo", "ports": [{"containerPort": 27017}]}
 CLAIM = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
 
 
@@ -28,6 +29,9 @@ CLAIM = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
         ("shop", REDIS, CLAIM, "LoadBalancer", "database"),
         ("shop", REDIS, [], "ClusterIP", None),
         ("shop", WEB, CLAIM, "ClusterIP", None),
+        ("shop", MONGO, [{"name": "data", "emptyDir": {}}], "ClusterIP", "database-without-volume"),
+        ("shop", MONGO, [{"name": "data", "nfs": {}}], "ClusterIP", "database"),
+        ("shop", {"image": "shop-db"}, CLAIM, "ClusterIP", "database"),
     ],
 )
 def test_the_purpose_of_a_workload(namespace, container, volumes, service_type, expected):
@@ -35,6 +39,7 @@ def test_the_purpose_of_a_workload(namespace, container, volumes, service_type, 
     metadata = {"name": "a", "namespace": namespace, "labels": labels}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container], "volumes": volumes}}
     workload = Workload({"kind": "Deployment", "metadata": metadata, "spec": {"template": template}})
-    service = {"metadata": metadata, "spec": {"type": service_type, "selector": labels, "ports": [{"port": 80}]}}
+    ports = [{"port": 80 if container.get("ports") else 5432}]
+    service = {"metadata": metadata, "spec": {"type": service_type, "selector": labels, "ports": ports}}
     found = purposes(Inventory(workloads=[workload], services=[service]))
     assert found.get(f"Deployment {namespace}/a") == expected
