@@ -64,6 +64,10 @@ class Scheduling:
         }
         self._has_choice = bool(self._terms) and (len(self._terms) > 1 or any(self._kinds))
 
+    def is_stuck(self) -> bool:
+        """Whether a Pending pod may get no node although all nodes are up."""
+        return not all(map(all, self._schedule(self._start, set()) or [("",)]))
+
     def obstacles(self) -> Iterator[Obstacle]:
         """Recreates each pod, drains each node and loses each zone. Then drains further nodes, as an upgrade does."""
         rules = [(t.key, t.is_constraint, t.selects_self, t.max_skew, t.min_domains, t.honors) for t in self._terms]

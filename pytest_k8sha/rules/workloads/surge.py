@@ -33,11 +33,8 @@ class Obstacle:
 
 def obstacle(inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload, added: int = 0) -> Obstacle | None:
     """The first certain obstacle, or else the first possible one, once the workload has ``added`` more replicas."""
-    obstacles = [
-        *_claims(inventory, workload),
-        *_domains(inventory, autoscalers, workload, added),
-        *_quotas(inventory, workload, added),
-    ]
+    obstacles = [*_claims(inventory, workload), *_domains(inventory, autoscalers, workload, added)]
+    obstacles += quotas(inventory, workload, added)
     return max(obstacles, key=lambda candidate: candidate.certain, default=None)
 
 
@@ -99,7 +96,7 @@ def _shares_node(inventory: Inventory, workload: Workload, claim: Object) -> boo
     return unattached or any(key.endswith(("hostname", "/node", "/nodename")) for key in keys)
 
 
-def _quotas(inventory: Inventory, workload: Workload, added: int) -> Iterator[Obstacle]:
+def quotas(inventory: Inventory, workload: Workload, added: int) -> Iterator[Obstacle]:
     """Quotas without scopes whose remainder is less than one pod, while no update is in progress."""
     if len(inventory.pods_of(workload)) != workload.replicas:
         return

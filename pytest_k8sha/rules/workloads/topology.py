@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable
 from dataclasses import dataclass
 from functools import cache, cached_property
 
@@ -205,11 +205,10 @@ def equivalent_keys(key: str) -> tuple[str, ...]:
     return {HOST: NODE_KEYS, ZONE: ZONE_KEYS}.get(key, (key,))
 
 
-def claim_names(spec: Object) -> Iterator[str]:
+def claim_names(spec: Object) -> list[str]:
     """The PersistentVolumeClaims that a pod spec mounts."""
-    for volume in spec.get("volumes") or []:
-        if claim := volume.get("persistentVolumeClaim"):
-            yield str(claim.get("claimName"))
+    claims = (volume.get("persistentVolumeClaim") for volume in spec.get("volumes") or ())
+    return [str(claim.get("claimName")) for claim in claims if claim]
 
 
 def _affinity(volume: Object) -> Object:

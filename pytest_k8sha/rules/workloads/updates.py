@@ -16,8 +16,10 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, Inventory, Object, Workload, subject
-from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
-from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.objects import is_terminated, value_at
+from pytest_k8sha.rules.workloads.scheduling import Scheduling
+from pytest_k8sha.rules.workloads.spread_terms import required_terms
+from pytest_k8sha.rules.workloads.topology import Topology
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
@@ -78,8 +80,7 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
         selected, stay = counts(inventory, budgets[name])
         return selected - stay
 
-    budgets = {subject(budget): budget for budget in inventory.budgets}
-    autoscalers = NodeAutoscalers(inventory)
+    budgets, topology = {subject(budget): budget for budget in inventory.budgets}, Topology(inventory)
     for workload in (w for w in inventory.workloads if w.scalable and inventory.wanted(w)):
         if not (workload.builtin or custom_kinds.of(workload)) or workload.derived:
             result = Finding.skipped(workload, f"the update strategy of this {workload.kind} is not evaluated")
@@ -90,22 +91,34 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
         elif inventory.must_run_alone(workload):
             result = Finding.skipped(workload, ALONE)
         elif value_at(workload.spec, "strategy.type") == "Recreate":
-            result = _recreate(inventory, autoscalers, workload)
+            result = _recreate(inventory, topology, workload)
         else:
-            result = _rolling(inventory, autoscalers, workload, allowed)
+            result = _rolling(inventory, topology, workload, allowed)
         if result.is_failed and not result.code.startswith(_NO_SURGE) and inventory.is_single_worker(workload):
             result = Finding.skipped(workload, SINGLE_WORKER)
-        yield result
+        yield _unless_stuck(topology, workload, result) if result.is_passed and inventory.nodes else result
     yield from unmanaged_pods.left_out(inventory)
 
 
-def _recreate(inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload) -> Finding:
+def _unless_stuck(topology: Topology, workload: Workload, passed: Finding) -> Finding:
+    pods = [pod for pod in topology.inventory.pods_of(workload) if not is_terminated(pod)]
+    constraints = [term for term in required_terms(workload) if term.is_constraint]
+    terms = [term for term in constraints if not term.per_revision]  # they count old pods, and can exclude the others
+    is_tight = terms and (terms != constraints or Scheduling(topology, workload, pods, len(pods) + 1, terms).is_stuck())
+    if cause := "its spread constraints" if is_tight else topology.dependence(workload):
+        return Finding.inconclusive(workload, f"a new pod may stay Pending because of {cause}")
+    if quota := next(surge.quotas(topology.inventory, workload, 0), None):
+        return Finding.skipped(workload, f"{quota.reason}, so other pods may take the place of one that stops")
+    return replace(passed, seen=f"{passed.seen} (free resources are not evaluated)")
+
+
+def _recreate(inventory: Inventory, topology: Topology, workload: Workload) -> Finding:
     if inventory.indexes.replica_group(workload):
         return Finding.skipped(workload, "its operator updates it as one of several replicas")
     remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1"
     if inventory.wanted(workload) == 1 and (choices := shared_claims.decision(workload)):
         remedy = f"keep Recreate, so that two pods never run at once, and {choices}"
-    elif obstacle := surge.obstacle(inventory, autoscalers, workload):
+    elif obstacle := surge.obstacle(inventory, topology.autoscalers, workload):
         if obstacle.claim or inventory.wanted(workload) == 1:
             remedy = f"keep Recreate for now, as {obstacle.reason}; first {obstacle.remedy}, then use RollingUpdate"
         else:
@@ -129,9 +142,7 @@ def _parameters(workload: Workload) -> tuple[str, Object]:
     return "spec.strategy.rollingUpdate", (workload.spec.get("strategy") or {}).get("rollingUpdate") or {}
 
 
-def _rolling(
-    inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload, allowed: Callable[[str], int]
-) -> Finding:
+def _rolling(inventory: Inventory, topology: Topology, workload: Workload, allowed: Callable[[str], int]) -> Finding:
     replicas, (path, parameters) = inventory.wanted(workload), _parameters(workload)
     max_unavailable = parameters.get("maxUnavailable", "25%")
     unavailable = min(replicas, scaled(max_unavailable, replicas, up=False))
@@ -152,7 +163,7 @@ def _rolling(
         field=f"{path}.maxUnavailable",
         code="max-unavailable-too-high",
     )
-    obstacle = None if result.is_passed and unavailable else surge.obstacle(inventory, autoscalers, workload)
+    obstacle = None if result.is_passed and unavailable else surge.obstacle(inventory, topology.autoscalers, workload)
     if obstacle is None:
         choices = shared_claims.decision(workload) if result.is_failed and replicas == 1 else ""
         return replace(result, remedy=choices or result.remedy)  # a surge pod would be a second replica

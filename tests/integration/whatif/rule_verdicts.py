@@ -23,6 +23,7 @@ SHORTAGES = RESOURCES, RESOURCES_AND_PLACEMENT, VOLUME_LIMIT
 
 _BY_OTHER_PODS = re.compile("free ports|topology spread|affinity rules|ReadWriteOncePod")
 _WORST_FIRST = (Verdict.FAILED, Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED, Verdict.PASSED)
+_Findings = defaultdict[tuple[str, str], list[Finding]]
 
 
 def cause_of(refusals: Collection[str], *, blocks: bool) -> str:
@@ -57,7 +58,7 @@ class Rules:
 
         ``nodes`` are those that are down at the same time. For a workload that recovers, ``cause`` is empty, and the
         rules about placement and room count."""
-        rules = {
+        by_cause: dict[str, tuple[_Findings, ...]] = {
             BUDGET: (self._budget, self._coverage),
             PLACEMENT: (self._placement,),
             RESOURCES: (self._room,),
@@ -65,8 +66,11 @@ class Rules:
             VOLUME_LIMIT: (self._room,),
             EXCEEDED_QUOTA: (self._quota,),
             "": (self._placement, self._room),
-        }[cause]
-        own, *related = (rule[namespace, name] for rule in (self._rollout,) * is_rollout + rules)
+        }
+        rules = by_cause[cause]
+        if is_rollout:  # a pass of AVL-WRK-006 says that it does not cover resources
+            rules = (*rules, self._rollout) if cause in SHORTAGES else (self._rollout, *rules)
+        own, *related = (rule[namespace, name] for rule in rules)
         findings = [*own, *(f for f in chain(*related) if f.is_failed or f.is_inconclusive)]
         verdicts = (f.verdict for f in findings if len(nodes) > 1 or not _is_skipped_for_zones(f, name))
         return min(verdicts, key=_WORST_FIRST.index, default=Verdict.NOT_EVALUATED)
@@ -76,9 +80,9 @@ def _is_skipped_for_zones(finding: Finding, name: str) -> bool:
     return finding.verdict is Verdict.NOT_EVALUATED and finding.subject.endswith(f"/{name} over zones")
 
 
-def _by_workload(findings: Iterable[Finding]) -> defaultdict[tuple[str, str], list[Finding]]:
+def _by_workload(findings: Iterable[Finding]) -> _Findings:
     """The budgets of the workload ``w1`` are named ``w1-0`` and ``w1-1``."""
-    groups: defaultdict[tuple[str, str], list[Finding]] = defaultdict(list)
+    groups: _Findings = defaultdict(list)
     for finding in findings:
         assert finding.object, finding
         groups[finding.object.namespace, finding.object.name.partition("-")[0]].append(finding)

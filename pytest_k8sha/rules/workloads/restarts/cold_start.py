@@ -14,7 +14,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import admission_requests
 from pytest_k8sha.rules.workloads.objects import Object, controller, is_terminated, labels_of, value_at
 from pytest_k8sha.rules.workloads.pod_resources import containers
-from pytest_k8sha.rules.workloads.restarts.next_pods import claim_names
+from pytest_k8sha.rules.workloads.topology import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup

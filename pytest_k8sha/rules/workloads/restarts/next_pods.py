@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import limit_ranges, remedies
 from pytest_k8sha.rules.workloads.objects import annotations_of, is_terminated, labels_of, newest, owner_of, value_at
+from pytest_k8sha.rules.workloads.topology import claim_names
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
@@ -110,12 +111,6 @@ class NextPod:
 
     def unknown(self, reason: str) -> Finding:
         return Finding.inconclusive(self.workload, reason)
-
-
-def claim_names(spec: Object) -> list[str]:
-    return [
-        name for volume in spec.get("volumes") or () if (name := value_at(volume, "persistentVolumeClaim.claimName"))
-    ]
 
 
 def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterator[NextPod | Finding]:

@@ -14,18 +14,17 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import is_being_deleted
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import node_affinity, pod_resources
-from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.objects import is_ready, is_terminated, labels_of, owner_of, value_at
 from pytest_k8sha.rules.workloads.restarts import kubelet
-from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, claim_names
 from pytest_k8sha.rules.workloads.spread_terms import required_terms
 from pytest_k8sha.rules.workloads.taints import admits
-from pytest_k8sha.rules.workloads.topology import PLACES, REHEARSE, Topology
+from pytest_k8sha.rules.workloads.topology import PLACES, REHEARSE, Topology, claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
+    from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
 
 DEFAULT_SCHEDULERS = {None, "default-scheduler", "gke.io/optimize-utilization-scheduler"}
 _SLOT, _UNLIMITED = "a volume slot of CSI driver {}", 10**12
@@ -36,7 +35,7 @@ class Placement:
 
     def __init__(self, inventory: Inventory, lookup: Lookup) -> None:
         self._inventory, self._lookup = inventory, lookup
-        self._new_nodes = NewNodes(inventory)
+        self._new_nodes, self._topology = NewNodes(inventory), Topology(inventory)
         self._nodes = {node["metadata"]["name"]: node for node in (*inventory.nodes, *inventory.resting)}
         self._schedulable = {node["metadata"]["name"] for node in inventory.nodes}
         self._by_label: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
@@ -44,7 +43,6 @@ class Placement:
             for label in (*labels_of(node).items(), (node_affinity.NODE_NAME, name)):
                 self._by_label[label].add(name)
         self._searches: dict[str, set[str]] = {}
-        self._topology = Topology(inventory)
         self._free, self._moving, self._room = cache(self._unused), cache(self._movable), cache(self._search_room)
 
     def matching(self, pod: NextPod) -> Iterator[Finding]:
@@ -99,14 +97,14 @@ class Placement:
     def _doubt(self, pod: NextPod, crowded: dict[str, str], *, has_full_nodes: bool) -> Finding | None:
         """Why the room that another node has now may not be there for the replica."""
         rivals = "a replica fits on another node, but the pods of {} {} may not all fit elsewhere; " + REHEARSE
-        if HOST in crowded:
-            return pod.unknown(rivals.format("node", crowded[HOST]))
+        if "node" in crowded:
+            return pod.unknown(rivals.format("node", crowded["node"]))
         if has_full_nodes and (required_terms(pod.workload) or self._topology.dependence(pod.workload)):
             return pod.skipped(f"its scheduling constraints may exclude the nodes that have room; {REHEARSE}")
-        return pod.skipped(rivals.format("zone", *crowded.values())) if crowded else None
+        return pod.skipped(rivals.format("zone", crowded["zone"])) if crowded else None
 
     def _search_room(self, nodes: frozenset[str], priority: float, /, **needed: int) -> tuple[set[str], dict[str, str]]:
-        """The nodes with room for a pod, and by topology key, a domain whose pods could fill the others first."""
+        """The nodes with room for a pod, and a ``node`` and a ``zone`` whose pods could fill the others first."""
         free, crowded = self._free(priority), dict[str, str]()
         fitting = {node for node in nodes if all(free[node][r] >= value for r, value in needed.items())}
         for key, (resource, value) in product(PLACES, needed.items()):
@@ -116,7 +114,7 @@ class Placement:
                 spare[domains[node]] += free[node][resource] - value + 1
             total = sum(spare.values())
             if len(spare) > 1 and (names := [d for d in spare if moving[d][resource] - value >= total - spare[d]]):
-                crowded[key] = names[0]
+                crowded[PLACES[key]] = names[0]
         return fitting, crowded
 
     def _replicas(self, pod: NextPod) -> Iterator[tuple[Object, list[Object], set[str]]]:

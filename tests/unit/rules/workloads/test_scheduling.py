@@ -11,7 +11,7 @@ import pytest
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import replacements, scheduling, spread
+from pytest_k8sha.rules.workloads import replacements, scheduling, spread, updates
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.topology import Topology
 from tests.unit.rules.workloads.test_fixes import cluster, fixes, web
@@ -20,6 +20,7 @@ from tests.unit.rules.workloads.test_spread import MINE, OTHERS, anti, constrain
 from tests.unit.workload_sample import bad, inventory, nodes, pods, workload
 
 Object = dict[str, Any]
+REVISION = "pod-template-hash"
 HOST_PORT = {"containers": [{"name": "web", "ports": [{"containerPort": 80, "hostPort": 80}]}]}
 
 
@@ -48,6 +49,36 @@ def test_the_remedy_for_a_conflict_keeps_the_constraint_over_zones() -> None:
     assert failure.location.field.endswith("[0]")
     for rule in (spread.replaceable, spread.spread_constraints):
         assert outcome(rule(running({"topologySpreadConstraints": relaxed}, 18))) == "passed"
+
+
+@pytest.mark.parametrize(
+    ("pod", "size", "expected"),
+    [
+        ({"topologySpreadConstraints": [constraint(ZONE, minDomains=2)]}, 1, "inconclusive"),
+        ({"topologySpreadConstraints": [constraint(ZONE, minDomains=2)]}, 2, "passed"),
+        ({"topologySpreadConstraints": [constraint(ZONE, minDomains=2, matchLabelKeys=[REVISION])]}, 1, "passed"),
+        (
+            {"topologySpreadConstraints": [constraint(HOST), constraint(ZONE, matchLabelKeys=[REVISION])]},
+            4,
+            "inconclusive",
+        ),
+        ({"affinity": {"podAffinity": anti(HOST)["podAntiAffinity"]}}, 3, "inconclusive"),
+    ],
+)
+def test_an_update_is_no_pass_if_the_scheduler_may_refuse_its_extra_pod(pod: Object, size: int, expected: str) -> None:
+    assert outcome(updates.rollout(running(pod, 1, size))) == expected
+
+
+def test_an_update_is_no_pass_if_another_workload_has_its_host_port() -> None:
+    assert outcome(updates.rollout(running(HOST_PORT, 1, 2))) == "passed"
+    assert outcome(updates.rollout(running(HOST_PORT, 1, 2, workload("other", pod=HOST_PORT)))) == "inconclusive"
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(4, Verdict.NOT_EVALUATED), (5, Verdict.PASSED)])
+def test_an_update_that_stops_a_pod_first_is_no_pass_under_a_full_quota(limit: int, expected: Verdict) -> None:
+    metadata, status = {"name": "pods", "namespace": "shop"}, {"hard": {"pods": limit}, "used": {"pods": 4}}
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "status": status}
+    assert [finding.verdict for finding in updates.rollout(having(running({}, 4), quota))] == [expected]
 
 
 def test_an_autoscaler_can_resolve_a_conflict() -> None:
