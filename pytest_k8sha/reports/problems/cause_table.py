@@ -66,7 +66,9 @@ class Cause(BaseModel):
     only_if: dict[str, str] = {}
     title_with: dict[str, _Title] = {}
     only_if_marked: tuple[str, ...] = ()
-    only_if_code: dict[str, str] = {}
+    only_if_code: dict[str, tuple[str, ...]] = {}
+    variants: dict[Literal["broken", "hygiene"], tuple[str, ...]] = {}
+    never_minor: bool = False
     stops: dict[str, str] = {}
     purpose: Purpose | None = None
 
@@ -103,16 +105,16 @@ class CauseTable:
     def add_checks(self, checks: Mapping[str, Sequence[Declared]], shared: Mapping[str, Any] | None = None) -> None:
         """Adds the causes that checks declare. Raises `UsageError`, and adds nothing, if one is invalid.
 
-        ``shared`` has the tables of causes that the checks only name. Their ``checks`` are the rows that come first.
+        ``shared`` has causes that the checks only name, and further keys for others. Its ``checks`` come first.
         """
         tables = {name: {**table, "checks": [*table.get("checks", ())]} for name, table in (shared or {}).items()}
         rows = [(f"{check} {cause.code}".strip(), cause) for check, causes in checks.items() for cause in causes]
         errors = []
         for row, cause in sorted(rows, key=lambda item: not item[1].title):  # a check with a title comes first
             if cause.title:
-                if cause.name in tables:
+                if "title" in tables.get(cause.name, {}):
                     errors.append(f"{row}: another check declares {cause.name}; give only its name")
-                tables[cause.name] = {**replace(cause, code="").as_dict(), "checks": []}
+                tables[cause.name] = {"checks": [], **tables.get(cause.name, {}), **replace(cause, code="").as_dict()}
             if cause.name not in tables and cause.name not in self.causes:
                 errors.append(f"{row}: there is no cause {cause.name}; give it a consequence and a title")
             elif cause.name in tables and row not in tables[cause.name]["checks"]:
@@ -135,7 +137,7 @@ class CauseTable:
             unknown = [name for name in cause.absorbs if name not in tables and name not in self.causes]
             errors += [f"{cause.name}.absorbs: there is no cause {name}" for name in unknown]
             symptoms = (*cause.only_if, *cause.only_if_marked, *cause.only_if_code, *cause.title_with)
-            unabsorbed = [name for name in symptoms if name not in cause.absorbs]
+            unabsorbed = [name for name in symptoms if name not in (*cause.absorbs, *cause.variants)]
             errors += [f"{cause.name}: {name} is not in absorbs" for name in unabsorbed]
         if errors:
             raise UsageError(f"{heading}: {'; '.join(errors)}", remedy=_REMEDY)

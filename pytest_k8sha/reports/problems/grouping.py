@@ -68,10 +68,13 @@ def problems(model: ReportModel) -> list[Problem]:
         for ref, _, (_, finding, _) in classified
         if finding.code == "single-replica" and (autoscaler := finding.find("HorizontalPodAutoscaler"))
     }
+    webhooks = {(f.cluster, ref.namespace): ref for ref, _, (_, f, _) in classified if f.code == "blocks-own-pods"}
     for ref, cause, member in classified:
         cluster = member.finding.cluster
         if cause.name == "autoscaler-minimum":
             ref = scaled_workloads.get((cluster, str(ref)), ref)
+        elif member.finding.code == "webhook-unavailable":
+            ref = webhooks.get((cluster, ref.namespace), ref)
         groups = by_object.setdefault((cluster, str(ref)), {})  # by text, which ignores the API version
         if cause.name not in groups:
             groups[cause.name] = _Group(ref, cause)
@@ -102,12 +105,13 @@ def _rehearsed(problem: Problem, rehearsal: RehearsedPatch) -> Problem:
 
 def _rated(problem: Problem, cause: Cause, purpose: Purpose | None, *, is_add_on: bool) -> Problem:
     """Decides whether a problem is minor, and whether it stops something that many others depend on."""
-    purpose, consequence = cause.purpose or purpose, problem.consequence
-    is_low = 0 < severity_rank(problem.severity) < Severity.HIGH and not cause.cluster_wide
+    purpose, consequence = None if cause.never_minor else cause.purpose or purpose, problem.consequence
+    is_low = 0 < severity_rank(problem.severity) < Severity.HIGH and not (cause.cluster_wide or cause.never_minor)
     # Few add-ons serve the requests of users, and their only pod is replaced within minutes.
     restarts = is_add_on and cause.name == "single-replica" and not (purpose or problem.variant)
     if consequence is Consequence.HYGIENE or (consequence > Consequence.EXPOSED and (is_low or restarts)):
-        return replace(problem, minor=True, variant="", add_on=problem.namespace if is_add_on else "")
+        variant = problem.variant if problem.variant in cause.variants else ""
+        return replace(problem, minor=True, variant=variant, add_on=problem.namespace if is_add_on else "")
     if purpose and consequence is not Consequence.EXPOSED and not cause.cluster_wide:
         return replace(problem, purpose=purpose)
     return problem
@@ -184,7 +188,7 @@ def _absorbs(cause: Cause, symptom: str, finding: Offender) -> bool:
     """Whether the first finding of a symptom meets the conditions of a cause."""
     if symptom in cause.only_if_marked and finding.symptom_of != cause.name:
         return False
-    if cause.only_if_code.get(symptom, finding.code) != finding.code:
+    if finding.code not in cause.only_if_code.get(symptom, [finding.code]):
         return False
     return legacy_findings.meets(cause.only_if.get(symptom, ""), finding.seen)
 
@@ -197,6 +201,10 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
     findings = tuple(member.finding for member in members)
     count = sum(omitted.pop(id(member.result), 0) for member in members) if omitted else 0
     variant = next((group.cause.name for group in groups if group.cause.name in cause.title_with), "")
+    consequence = min(group.cause.consequence for group in groups)
+    for name, marks in cause.variants.items():
+        if not count and all(finding.code in marks or finding.location.field in marks for finding in findings):
+            variant, consequence = name, Consequence[name.upper()]
     text = title(cause.title_with.get(variant, cause.title), [root.ref])
     if cause.name.startswith(FALLBACK_PREFIX):
         text += _observation(lead)
@@ -205,7 +213,7 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
         id=identify("", lead.cluster, str(root.ref), cause.name)[:8],
         cause=cause.name,
         title=text + omission(count),
-        consequence=min(group.cause.consequence for group in groups),
+        consequence=consequence,
         severity=max({finding.severity for finding in findings}, key=severity_rank),
         cluster=lead.cluster,
         object=str(root.ref),
@@ -239,4 +247,6 @@ def _specific_remedy(root: _Group) -> str:
     """Returns the remedy of the findings that show the cause best. Empty if they have too many different ones."""
     members = [m for m in root.members if root.cause.parts or m.position == root.members[0].position]
     remedies = list(dict.fromkeys(member.finding.remedy for member in members if member.finding.remedy))
-    return "; also ".join(remedies) if len(remedies) <= (1 if root.cause.parts else JOINED) else ""
+    last_step = remedies[-1].rpartition("; then ")[2] if remedies else ""  # given once, if others end with it too
+    earlier = [remedy.removesuffix(f"; then {last_step}") for remedy in remedies[:-1] if remedy != last_step]
+    return "; also ".join(earlier + remedies[-1:]) if len(remedies) <= (1 if root.cause.parts else JOINED) else ""

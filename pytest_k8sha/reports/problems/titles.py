@@ -37,7 +37,8 @@ def _names(refs: Sequence[ObjectRef]) -> list[str]:
     """Names a kind that several objects share only once."""
     kinds = {ref.kind for ref in refs}
     if len(refs) == 1 or len(kinds) != 1 or kinds & {"", *_WORKLOADS}:
-        return [_without_kind(ref) if ref.kind in _WORKLOADS else str(ref) for ref in refs]
+        workloads = [_without_kind(ref) for ref in refs if ref.kind in _WORKLOADS]  # first, so no kind precedes them
+        return workloads + [str(ref) for ref in refs if ref.kind not in _WORKLOADS]
     first, *rest = map(_without_kind, refs)
     return [f"{plural_of(refs[0].kind)} {first}", *rest]
 

@@ -162,7 +162,8 @@ def usual_in(namespaces: Collection[str], reason: str) -> str:
 
 def remedy(reason: str) -> str:
     """Returns what to change: the rule if the binding is the tenant's own, otherwise the binding."""
-    grant = _REASON.search(reason)
+    # The authorizer puts the namespace after a name, and reports put it first.
+    grant = _REASON.search(re.sub(r'(RoleBinding|ServiceAccount) "([^"/]+)/([^"]+)"', r'\1 "\3/\2"', reason))
     if not grant:
         return "revoke the permission in the cluster's authorizer that grants it"
     role = f'{grant["role"]} "{grant["rolename"]}"'

@@ -237,7 +237,7 @@ def _uncountable(inventory: Inventory, budget: Object, matched: list[Workload]) 
     conditions = (budget.get("status") or {}).get("conditions") or []
     message = next((str(c.get("message", "")) for c in conditions if c.get("reason") == "SyncFailed"), "")
     transient = matched and all(workload.builtin for workload in matched) and "scale subresource" not in message
-    return "" if transient else message
+    return redact_text(message) if message and not transient else ""
 
 
 def _sync_failed(budget: Object, owners: Sequence[Workload | ObjectRef], reason: str) -> Finding:
@@ -247,8 +247,7 @@ def _sync_failed(budget: Object, owners: Sequence[Workload | ObjectRef], reason:
         remedy = "exclude the pods of Jobs from spec.selector, or give them other labels"
     return replace(
         _satisfiable(budget, owners, 0, 0),
-        seen=f"{bound(budget)} allows no eviction of {names}, because the pods cannot be counted: "
-        f"{redact_text(reason)}",
+        seen=f"{bound(budget)} allows no eviction of {names}, because the pods cannot be counted: {reason}",
         remedy=remedies.for_object(budget, remedy),
         code="sync-failed",
     )

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass
 
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
-from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, REQUIRED, affinity_selector
+from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, REQUIRED, affinity_selector, terms_of
 from pytest_k8sha.rules.workloads.topology import NODE_KEYS, PLACES, Topology, claim_names, equivalent_keys
 
 POD = "spec.template.spec"
@@ -30,6 +31,16 @@ def confinement(topology: Topology, workload: Workload, key: str) -> Confinement
         if cause := find(topology, workload, key):
             return cause
     return None
+
+
+def exceeds_each_zone(topology: Topology, workload: Workload) -> bool:
+    """Whether required anti-affinity needs more nodes than any zone has or can get from an autoscaler."""
+    if not any(t.key == HOST and t.hard and t.selects_self and not t.is_constraint for t in terms_of(workload)):
+        return False
+    spec, zones = topology.specs(workload)[0], topology.inventory.domains_by_node(ZONE)
+    sizes, growth = Counter(map(zones.get, topology.matching(spec))), topology.autoscalers.growth(spec, HOST, (), 1)
+    is_fixed = len(sizes) > 1 and None not in sizes and not (growth.domains or growth.possibly)
+    return is_fixed and max(sizes.values()) < topology.inventory.wanted(workload)
 
 
 def _by_node_name(_: Topology, workload: Workload, __: str) -> Confinement | None:

@@ -9,16 +9,18 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import remedies, scale_to_zero, shared_claims, unmanaged_pods
+from pytest_k8sha.rules.workloads import remedies, scale_to_zero, shared_claims, surge, unmanaged_pods
 from pytest_k8sha.rules.workloads.autoscalers import WARM_UP, autoscalers
+from pytest_k8sha.rules.workloads.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import replicas as replica_fixes
 from pytest_k8sha.rules.workloads.fixes import services as service_fixes
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.manifests import Manifests, unknown_services
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.model import HOST, SINGLE_WORKER, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.selector_targets import selectors
+from pytest_k8sha.rules.workloads.topology import Topology
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
@@ -68,6 +70,7 @@ def check_three_replicas(inventory: Inventory, judge: Judge) -> None:
 def replicas(inventory: Inventory, least: int, manifests: Manifests | None = None) -> Iterator[Finding]:
     """Each workload has ``least`` or more replicas, at the minimum of its autoscaler too. In manifests, a workload
     without a Service is a worker only if they show the Services."""
+    topology = Topology(inventory)
     for workload in inventory.scalable:
         exemption, scaler = inventory.redundancy_exemption(workload), inventory.indexes.autoscaler_of(workload)
         if exemption and (exemption != SINGLE_WORKER or not manifests or manifests.shows_services(workload.namespace)):
@@ -78,15 +81,16 @@ def replicas(inventory: Inventory, least: int, manifests: Manifests | None = Non
             continue
         minimum = inventory.wanted(workload)
         note = " at its autoscaler's minimum" if minimum != workload.replicas else ""
+        remedy = shared_claims.decision(workload)
+        if minimum < least and not remedy:
+            remedy = _more_replicas(inventory, workload, scaler, least) + _precondition(topology, workload, least)
         yield Finding.that(
             minimum >= least,
             workload,
-            (
-                f"{minimum} replica{'s' if minimum != 1 else ''}{note}"
-                + (f" ({workload.counted})" if workload.counted else "")
-            ),
+            f"{minimum} replica{'s' if minimum != 1 else ''}{note}"
+            + (f" ({workload.counted})" if workload.counted else ""),
             rule=f"a service has {least} replicas or more",
-            remedy=_more_replicas(inventory, workload, scaler, least),
+            remedy=remedy,
             related=[scaler] if scaler else [],
             field="spec.replicas",
             code="single-replica" if least == 2 else "too-few-replicas",
@@ -94,19 +98,28 @@ def replicas(inventory: Inventory, least: int, manifests: Manifests | None = Non
     yield from unmanaged_pods.left_out(inventory)
 
 
+def _precondition(topology: Topology, workload: Workload, least: int) -> str:
+    """The end of a remedy, if more replicas would not start or would all run on one node."""
+    cause = None if workload.operator else confinement(topology, workload, HOST)
+    if cause and not cause.scalable and cause.field != f"{POD}.volumes":
+        return f"; but first {cause.remedy}, as {cause.reason}"
+    obstacle = surge.obstacle(topology.inventory, topology.autoscalers, workload, least - workload.replicas - 1)
+    blocks = obstacle and obstacle.certain and not obstacle.claim and workload.replicas < least
+    return f"; but first {obstacle.remedy}, as {obstacle.reason}" if obstacle and blocks else ""
+
+
 def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | None, least: int) -> str:
-    if choices := shared_claims.decision(workload):
-        return choices
+    count = "2 or more" if least == 2 else least
     if scaler is not None and (source := scale_to_zero.source_of(scaler)):
-        remedy = f"set {source.minimum_field}: {least} in {source}"
+        remedy = f"set {source.minimum_field}: {count} in {source}"
     elif scaler is not None:
-        remedy = remedies.for_object(scaler, f"set the autoscaler's spec.minReplicas: {least}")
+        remedy = remedies.for_object(scaler, f"set the autoscaler's spec.minReplicas: {count}")
     elif scaled := scale_to_zero.scaler_of(workload):
         remedy = scaled[0].minimum_remedy.format(replicas=least)
     elif workload.operator:
-        return remedies.for_workload(workload, f"set spec.replicas: {least}")
+        return remedies.for_workload(workload, f"set spec.replicas: {count}")
     else:
-        remedy = f"set spec.replicas: {least}"
+        remedy = f"set spec.replicas: {count}"
         if workload.kind == "Deployment" and workload.replicas == 1 and not inventory.gets_requests(workload):
             remedy += ", or spec.strategy.type: Recreate for a worker that must not run twice"
     return remedy if scaler else shared_claims.qualified(workload, remedy)

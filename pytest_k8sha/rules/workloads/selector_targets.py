@@ -121,9 +121,9 @@ def _selectors_in(manifests: Manifests) -> Iterator[Finding]:
         Cause(
             "unknown-target-port",
             "broken",
-            "{object} {targets|target} a port that the pods do not have",
+            "{object} {targets|target} a port that some or all of the pods do not have",
             code="unknown-target-port",
-            remedy="Set targetPort to a port that the containers declare.",
+            remedy="Set targetPort to a port that the containers declare, or narrow the selector.",
         ),
     ],
     on_copy="configuration",
@@ -225,11 +225,9 @@ def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:
     return Finding.that(
         not unknown,
         service,
-        (
-            f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
-            if unknown
-            else f"selects {text(spec['selector'])}"
-        ),
+        f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
+        if unknown
+        else f"selects {text(spec['selector'])}",
         rule="a selector matches at least one pod, and each named targetPort exists in those pods",
         remedy="make spec.ports[].targetPort equal to the name of a port in spec.template.spec.containers[].ports",
         field="spec.ports",

@@ -14,7 +14,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import shared_claims
 from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy, selected_replicas
-from pytest_k8sha.rules.workloads.confinement import confinement
+from pytest_k8sha.rules.workloads.confinement import confinement, exceeds_each_zone
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
@@ -112,6 +112,8 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
         return Finding.skipped(subject, ONE_ZONE if topology.nodes else ZONES_UNKNOWN, about=workload)
     if reason := _kept_apart(topology, workload, key):
         return Finding.passed(subject, reason, about=workload)
+    if key == ZONE and not effective and exceeds_each_zone(topology, workload):
+        return Finding.skipped(subject, "each replica needs its own node, and no zone has enough now", about=workload)
     if terms and not effective:
         selectors = "; ".join(
             f"{described(term, replicas)} selects "
@@ -203,8 +205,7 @@ def _other_workload(inventory: Inventory, workload: Workload, term: Term) -> Wor
 
 def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart: bool = False) -> str:
     """Removes what confines the workload, then adds a constraint unless it has one."""
-    domain, replicas = PLACES[key], topology.inventory.wanted(workload)
-    steps = []
+    replicas, steps = topology.inventory.wanted(workload), []
     if cause := confinement(topology, workload, key):
         steps.append(cause.remedy)
     terms = [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
@@ -224,7 +225,7 @@ def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart:
     elif gap := _gap(topology, workload, binding[0]):
         steps.append(gap[2])
     if restart and not (cause and cause.code == "volume-affinity"):
-        steps.append(f"restart the pods one at a time, so that the scheduler spreads them over {domain}s")
+        steps.append("restart the pods one at a time, so that the scheduler spreads them")
     return "; then ".join(steps)
 
 
@@ -349,10 +350,8 @@ def losses(inventory: Inventory) -> Iterator[Finding]:
             yield Finding.that(
                 total - lost >= need,
                 subject,
-                (
-                    f"{total - lost} of {total} ready replicas would remain, {need} must stay available ({why}); "
-                    f"now {_listed(counts)}"
-                ),
+                f"{total - lost} of {total} ready replicas would remain, {need} must stay available ({why}); "
+                f"now {_listed(counts)}",
                 rule=f"the loss of one {domain} leaves as many ready replicas as the service needs",
                 remedy=_placement_remedy(topology, workload, key, counts, need) if total - lost < need else "",
                 about=workload,

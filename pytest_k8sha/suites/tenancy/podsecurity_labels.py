@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 LEVELS = ("privileged", "baseline", "restricted")
-
+_CAUTION = "; first correct the pods that `kubectl label --dry-run=server` warns about, or their replacements fail"
 
 MAX_VERSION_LAG = 3
 """A pinned version that is this many minor releases behind the cluster misses the restrictions added since."""
@@ -58,15 +58,15 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             }
             fixes = set_labels(cluster, obj, levels) if levels else {}
             for mode, minimum in minimums.items():
-                level = labels.get(PREFIX + mode, "")
+                level, field = labels.get(PREFIX + mode, ""), f"metadata.labels[{PREFIX}{mode}]"
+                caution = _CAUTION if mode == "enforce" else ""
                 scoped.that(
                     _is_strict(labels, mode, minimum),
                     f"{namespace}: {PREFIX}{mode}",
                     seen=f"the level is {level}" if level else "is not set",
-                    remedy=f"set {PREFIX}{mode}={minimum}; before a change of enforce, correct the pods that `kubectl "
-                    "label --dry-run=server` warns about, because their replacements would be refused",
+                    remedy=f"set {PREFIX}{mode}={minimum}{caution}",
                     code=f"pod-security-level:{level or 'unset'}",
-                    field="metadata.labels",
+                    field=field,
                     fix=fixes.get(mode),
                 )
                 version = labels.get(f"{PREFIX}{mode}-version", "latest")
@@ -75,10 +75,9 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                     behind < MAX_VERSION_LAG,
                     f"{namespace}: {PREFIX}{mode}-version",
                     seen=f"{version}, {behind} minor releases behind the cluster",
-                    remedy=f"set {PREFIX}{mode}-version=latest, or to the cluster's own version; before a change of "
-                    "enforce-version, correct the pods that `kubectl label --dry-run=server` warns about",
+                    remedy=f"set {PREFIX}{mode}-version=latest, or to the cluster's own version{caution}",
                     code="pod-security-version-old",
-                    field="metadata.labels",
+                    field=field,
                     fix=fixes.get(mode),
                 )
 

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
+from datetime import date
 
 import pytest
 
 from pytest_k8sha.reports import problem_lookup
+from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.model import ClusterView, ReportModel, Selection
-from pytest_k8sha.reports.problems import problems, todo_list
+from pytest_k8sha.reports.problems import Consequence, problems, todo_list
+from pytest_k8sha.reports.problems.titles import title
 from pytest_k8sha.reports.terminal import Overview
 from tests.unit.reports.test_problems import failed, finding
 
@@ -136,3 +140,75 @@ def test_a_title_says_whether_the_replicas_share_a_node_or_only_a_zone(results, 
     results = [*results, ("AVL-SPR-001", constraint)] if constraint else results
     (problem,) = problems(model_of(*(failed(check, of(DATABASE, code)) for check, code in results)))
     assert problem.title.endswith(f"all replicas {place}")
+
+
+def labels(*modes):
+    fields = (f"metadata.labels[pod-security.kubernetes.io/{mode}]" for mode in modes)
+    return failed("TEN-POD-006", *(finding("Namespace shop", field, location={"field": field}) for field in fields))
+
+
+def denials(*directions):
+    return failed("TEN-LIF-002", *(finding("Namespace shop", f"no-default-deny:{name}") for name in directions))
+
+
+@pytest.mark.parametrize(
+    ("lesser", "full"),
+    [(labels("audit", "warn"), labels("enforce", "warn")), (denials("Egress"), denials("Ingress", "Egress"))],
+)
+def test_a_namespace_that_lacks_only_warnings_or_egress_rules_is_not_open(lesser, full):
+    (minor,), (exposed,) = problems(model_of(lesser)), problems(model_of(full))
+    assert (minor.minor, minor.consequence, exposed.consequence) == (True, Consequence.HYGIENE, Consequence.EXPOSED)
+    assert minor.id == exposed.id
+    assert minor.title != exposed.title
+    (entry,) = todo_list([minor, replace(minor, object="Namespace other", ref=None)])
+    assert entry.title.split()[-3:] == minor.title.split()[-3:]
+    rule = Rule(problem=minor.cause, namespace="shop", reason="by design", until=date(2999, 1, 1))
+    assert apply(model_of(lesser), [rule]).problems == 1
+
+
+@pytest.mark.parametrize(("field", "expected"), [("status.active", Consequence.BROKEN), ("", Consequence.MAINTENANCE)])
+def test_a_job_whose_pod_is_pending_is_broken_now(field, expected):
+    job = of("Job shop/backup", "volume-affinity", location={"field": field})
+    assert [problem.consequence for problem in problems(model_of(failed("AVL-STA-006", job)))] == [expected]
+
+
+@pytest.mark.parametrize(
+    ("check", "code"), [("AVL-WRK-006", "surge-pod-blocked:quota"), ("AVL-SPR-002", "min-domains")]
+)
+def test_a_pod_that_can_never_start_is_neither_minor_nor_an_outage_of_an_entry_point(check, code):
+    (problem,) = problems(model_of(failed(check, of(INGRESS, code, "entry-point"), severity="medium")))
+    assert (problem.minor, problem.add_on, problem.purpose) == (False, "", None)
+
+
+@pytest.mark.parametrize(("code", "count"), [("budget-not-counted", 1), ("autoscaler-blocked", 2)])
+def test_a_budget_that_cannot_count_its_pods_is_one_problem(code, count):
+    results = failed("AVL-PDB-002", of(DATABASE, "sync-failed")), failed("AVL-WIF-003", of(DATABASE, code))
+    assert len(problems(model_of(*results))) == count
+
+
+def test_a_single_replica_with_only_one_possible_node_is_one_problem():
+    losses = (failed(check, of(INGRESS, "node-affinity")) for check in ("AVL-WIF-001", "AVL-WIF-002"))
+    (problem,) = problems(model_of(single(of(INGRESS, "single-replica")), *losses))
+    assert problem.cause == "single-replica"
+    assert "volume" not in problem.title
+
+
+def test_a_webhook_that_blocks_its_own_pods_absorbs_the_losses_in_its_namespace():
+    down = [of(name, "webhook-unavailable") for name in ("Deployment shop/hook", GRAFANA)]
+    hook = failed("AVL-WBH-001", of("Service shop/hook", "blocks-own-pods"))
+    assert listed(hook, *(failed(f"AVL-WIF-00{number}", *down) for number in range(1, 4))) == {
+        "webhook-blocks-writes": ["Service shop/hook"],
+        "lost-in-upgrade": [GRAFANA],
+    }
+
+
+def test_a_title_puts_no_other_kind_before_a_workload():
+    assert title("{object}", ["PodDisruptionBudget shop/all", DATABASE]) == "shop/db and PodDisruptionBudget shop/all"
+
+
+@pytest.mark.parametrize(
+    ("first", "expected"), [("a; then restart", "a; also b; then restart"), ("restart", "b; then restart")]
+)
+def test_the_last_step_of_two_remedies_is_given_once(first, expected):
+    findings = [of(DATABASE, "x", remedy=first, name="a"), of(DATABASE, "y", remedy="b; then restart", name="b")]
+    assert [problem.remedy for problem in problems(model_of(failed("AVL-PLC-001", *findings)))] == [expected]

@@ -112,3 +112,9 @@ def test_a_role_of_kubernetes_is_right_in_a_tenants_own_namespace() -> None:
     assert grants.usual_in(["globex"], reason) == ""
     assert grants.usual_in(["acme"], reason.replace('"edit"', '"cluster-admin"')) == "", "no role for users"
     assert "to a role of your own" in grants.remedy(reason)
+
+
+@pytest.mark.parametrize(("kind", "shown"), [("ServiceAccount", "shop/ci"), ("Group", "ci/shop")])
+def test_a_remedy_puts_the_namespace_before_the_name(kind: str, shown: str) -> None:
+    remedy = grants.remedy(f'RBAC: allowed by RoleBinding "deploy/shop" of Role "deploy" to {kind} "ci/shop"')
+    assert f'{kind} "{shown}" from RoleBinding "shop/deploy"' in remedy

@@ -68,7 +68,7 @@ def test_only_a_binding_wish_about_its_own_pods_counts(
     pod: dict[str, Any], nodes_ok: bool, zones_ok: bool, code: str
 ) -> None:
     """ScheduleAnyway, preferred, a skew of all three and a selector that misses are no promise; each is told apart."""
-    seen = list(spread.spread_constraints(inventory(workload(pod=pod))))
+    seen = list(spread.spread_constraints(inventory(workload(pod=pod), nodes=nodes(9))))
     assert [one.ok for one in seen] == [nodes_ok, zones_ok]
     assert not code or code in [one.code.partition(":")[0] for one in bad(seen)]
 

@@ -1,0 +1,52 @@
+"""A finding is true of the cluster that it describes, and its remedy works there."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from pytest_k8sha.rules.workloads import budgets, references, spread
+from pytest_k8sha.rules.workloads.model import HOST
+from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
+from tests.unit.rules.workloads.test_fixes import cluster, quota, web
+from tests.unit.rules.workloads.test_placement import codes, having, node_pool
+from tests.unit.rules.workloads.test_scheduling import HOST_PORT, running
+from tests.unit.rules.workloads.test_spread import anti
+from tests.unit.workload_sample import bad, budget, strangers
+
+
+@pytest.mark.parametrize(
+    ("pod", "size", "limit", "step"),
+    [
+        (HOST_PORT, 1, "9", "first add a node"),
+        ({"nodeSelector": {HOST: "node-0"}}, 3, "9", "first change spec.template.spec.nodeSelector"),
+        ({}, 3, "1", "first raise pods"),
+        (HOST_PORT, 2, "2", ""),
+    ],
+)
+def test_a_second_replica_is_advised_with_what_it_needs(pod: dict[str, Any], size: int, limit: str, step: str) -> None:
+    subject = cluster(web(pod, replicas=1), quota({"pods": limit}, {"pods": "1"}), size=size)
+    [failure] = bad(references.replicas(subject, 2))
+    assert "spec.replicas: 2 or more" in failure.remedy
+    assert step in failure.remedy if step else "first" not in failure.remedy
+
+
+def test_a_budget_names_the_job_that_it_selects() -> None:
+    subject = cluster(web(), budget(maxUnavailable=1))
+    subject.pods = [*subject.pods, *strangers("Job", "cleanup-1", "node-0", app="web")]
+    [failure] = bad(budgets.satisfiable(subject))
+    assert "Job cleanup-1" in failure.seen
+
+
+@pytest.mark.parametrize(("size", "grows", "fails"), [(3, 0, False), (6, 0, False), (7, 0, True), (3, 1, True)])
+def test_replicas_on_separate_nodes_can_share_only_a_zone_with_enough_nodes(size: int, grows: int, fails: bool) -> None:
+    subject = having(running({"affinity": anti(HOST)}, 3, size), *[node_pool()] * grows)
+    assert codes(spread.spread_constraints(subject)) == ["missing-spread-constraint:zone"] * fails
+
+
+def test_a_node_pool_for_other_pods_is_not_named() -> None:
+    pool = node_pool()
+    pool["spec"]["template"]["spec"]["taints"] = [{"key": "gpu", "effect": "NoSchedule"}]
+    growth = NodeAutoscalers(having(running({}, 3), pool)).growth({}, HOST, (), 1)
+    assert (growth.domains, growth.reason) == (0, "")
