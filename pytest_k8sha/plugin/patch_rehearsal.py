@@ -142,10 +142,10 @@ def _result(problem: Problem, fix: Fix, trial: Trial, recheck: Recheck, rejectio
         doubts.append("a copy cannot show whether an application needs the access that it removes")
     drains = places_pods(fix) or any(change.kind == "PodDisruptionBudget" for change in fix.changes)
     gains = [trial.drain_gain * drains, trial.loss_gain * places_pods(fix)]
-    gone = f"{'a part of ' * bool(remaining or fix_text.unresolved(problem))}the problem is gone"
+    resolution = f"{'a part of ' * bool(remaining or fix_text.unresolved(problem))}the problem is gone"
     needs_others = any(gains) and trial.placing_fixes > 1
     start = "with the other patches of its workload" if needs_others else "after this"
-    parts = [f"{start}, {' and '.join(filter(None, gains)) or gone}"] * bool(checked or any(gains))
+    parts = [f"{start}, {' and '.join(filter(None, gains)) or resolution}"] * bool(checked or any(gains))
     parts += [f"{remaining[0].check} still fails"] if remaining else []
     parts += [f"it replaces a patch that failed ({rejection})"] if fix is not problem.fix else []
     verdict = Verdict.INCONCLUSIVE if doubts else Verdict.PASSED

@@ -41,11 +41,11 @@ def deployment(name, cpu="100m", replicas=1, pod=None, **spec):
     return [objects.workload("Deployment", path, pod, replicas=replicas, **spec), objects.service(path)]
 
 
-def pool():
+def pool(version):
     """`large` has room on another node only as long as `greedy` has no further pod there."""
     zones = ("zone-a", "zone-b", "zone-c")
     labels = [{ZONE: zone, "pool": "small"} for zone in zones]
-    return [objects.node(100 + i, f"small-{i}", labels[i], cpu, "small") for i, cpu in enumerate((16, 4, 4))]
+    return [objects.node(100 + i, f"small-{i}", labels[i], cpu, "small", version) for i, cpu in enumerate((16, 4, 4))]
 
 
 def ready(cluster):
@@ -60,7 +60,7 @@ def home(tmp_path_factory):
         done = home.run("up", "--cluster", "source=local,nodes=3,zones=3")
         assert done.code == 0, done.stderr
         cluster = home.kept("source", Impact.DISRUPT)
-        objects.create_nodes(cluster.client, pool())
+        objects.create_nodes(cluster.client, pool(cluster.client.get("/version")["gitVersion"]))
         in_pool = {"nodeSelector": {"pool": "small"}, "tolerations": [objects.taint("small")]}
         first = {"weight": 100, "preference": objects.node_terms(HOST, "small-0")["nodeSelectorTerms"][0]}
         preferred = {"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [first]}}}
@@ -118,6 +118,16 @@ def test_a_patch_that_takes_the_room_of_another_workload_is_withheld(rehearsed):
     greedy = rehearsed["single-replica", "greedy"]
     assert (greedy["rehearsal"]["verdict"], greedy["fix"]) == ("failed", None)
     assert "shop/large" in greedy["remedy"]
+
+
+def test_without_a_copy_the_other_results_and_unrehearsed_patches_are_shown(home, tmp_path):
+    (tmp_path / "etcd").write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0"\n')
+    (tmp_path / "etcd").chmod(0o755)
+    kubeconfig = home.kept("source").state.kubeconfig
+    done = home.run("check", SKIP, "--out=no-copy", KUBECONFIG=kubeconfig, K8SHA_BIN_DIR=str(tmp_path))
+    assert done.code == 1, done.stderr
+    assert all(text in done.stdout for text in ("shop/api", "were not rehearsed", "(not rehearsed)")), done.stdout
+    assert "Predicted" not in done.stdout
 
 
 def test_the_script_resolves_the_rehearsed_problems_on_the_cluster(home, rehearsed):
