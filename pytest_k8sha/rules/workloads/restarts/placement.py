@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from functools import cache, cached_property
+from functools import cache, cached_property, reduce
 from itertools import product
 from typing import TYPE_CHECKING
 
@@ -194,14 +194,14 @@ class Placement:
         return float(settings.get("priority") or settings.get("value") or 0) if preempts else float("-inf")
 
     @cached_property
-    def _used(self) -> dict[tuple[str, int, bool], Counter[str]]:
-        """The requests of the pods in all namespaces, by node, priority, and whether they move to another node."""
-        used: defaultdict[tuple[str, int, bool], Counter[str]] = defaultdict(Counter)
+    def _used(self) -> list[tuple[str, int, bool, Counter[str]]]:
+        """For each pod of any namespace: its node, its priority, whether it moves to another node, and its requests."""
+        used = []
         for pod in self._inventory.objects("", "Pod"):
-            spec = pod["spec"]
+            spec, moves = pod["spec"], owner_of(pod).get("kind") not in {"DaemonSet", "Node"}
             if spec.get("nodeName") in self._nodes and not (is_terminated(pod) or is_being_deleted(pod)):
-                key = spec["nodeName"], spec.get("priority", 0), owner_of(pod).get("kind") not in {"DaemonSet", "Node"}
-                used[key].update(self._needs(spec, pod["metadata"]["namespace"]))
+                needs = Counter(self._needs(spec, pod["metadata"]["namespace"]))
+                used.append((spec["nodeName"], spec.get("priority", 0), moves, needs))
         return used
 
     @cached_property
@@ -226,16 +226,17 @@ class Placement:
             + Counter({slot: limits.get(name, _UNLIMITED) for slot, limits in self._volume_limits.items()})
             for name, node in self._nodes.items()
         }
-        for (name, level, _), used in self._used.items():
+        for name, level, _, used in self._used:
             if level >= priority:
                 free[name].subtract(used)
         return free
 
     def _movable(self, key: str, priority: float) -> dict[str, Counter[str]]:
-        """For each domain, the requests of its pods that move, except those below ``priority``."""
+        """For each domain, the requests of its pods that have at least ``priority`` and may fit on another node."""
+        largest = cache(lambda level: reduce(lambda one, other: one | other, self._free(level).values()))
         moving: defaultdict[str, Counter[str]] = defaultdict(Counter)
-        for (name, level, moves), used in self._used.items():
-            if moves and level >= priority:
+        for name, level, moves, used in self._used:
+            if moves and level >= priority and all(largest(level)[r] >= value for r, value in used.items()):
                 moving[self._inventory.domains_by_node(key).get(name, "")].update(used)
         return moving
 

@@ -191,6 +191,7 @@ def neighbour(on: str, cpu: str, kind: str = "ReplicaSet", **spec: Any) -> Json:
     [
         (neighbour("a", "1"), "1500m", "inconclusive"),
         (neighbour("a", "1"), "2", "passed"),
+        (neighbour("a", "1600m"), "1500m", "passed"),
         (neighbour("a", "1", "DaemonSet"), "1500m", "passed"),
         (neighbour("a", "1", priority=-1), "1500m", "passed"),
     ],
