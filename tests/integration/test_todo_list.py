@@ -17,6 +17,7 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.problems import problems, todo_list
+from pytest_k8sha.reports.terminal import ENTRIES
 from tests import rewording
 from tests.integration.commands import Home
 from tests.integration.local_clusters import Made, make, provider_in
@@ -30,9 +31,12 @@ REPLICAS = re.compile(r"[rR]eplicas: (\d+)|at least (\d+) replicas")
 
 EXPECTED: dict[str, tuple[int, list[str]]] = {
     "startup": (
-        15,
+        16,
         [
-            "prod/postgres has a single replica: clients cannot reach the data when one node is drained or lost",
+            (
+                "prod/postgres has a single replica: there is no persistent volume, so any data is lost when one node "
+                "is drained or lost"
+            ),
             "Service prod/admin selects no pods",
             "Namespace prod lacks a default-deny NetworkPolicy",
             "Namespace prod does not fully apply Pod Security",
@@ -40,11 +44,11 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
         ],
     ),
     "platform": (
-        12,
+        13,
         [
             "ClusterRoleBinding labs-deployer gives a tenant more access than it should have",
-            "Namespaces labs, catalog and checkout do not fully apply Pod Security",
             "Namespace labs lacks a default-deny NetworkPolicy",
+            "Namespace labs does not fully apply Pod Security",
             "checkout/billing blocks every node drain",
             "checkout/coupons has a single replica, so its budget blocks every node drain",
         ],
@@ -56,7 +60,7 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
             "Namespaces streaming and warehouse do not fully apply Pod Security",
             "streaming/kafka blocks every node drain",
             "warehouse/prometheus-metrics and warehouse/notebooks have a single replica",
-            "streaming/zookeeper has several PodDisruptionBudgets, so every eviction fails",
+            "Several PodDisruptionBudgets select the pods of streaming/zookeeper, so every eviction fails",
         ],
     ),
 }
@@ -115,7 +119,8 @@ def test_the_list_is_short_and_starts_with_what_matters(setup: str, made: Made, 
     entries = todo_list(grouped)
     count, titles = EXPECTED[setup]
     assert [entry.title for entry in entries[: len(titles)]] == titles
-    assert len(entries) == count <= 15, [entry.title for entry in entries]
+    assert len(entries) == count, [entry.title for entry in entries]
+    assert sum(not entry.minor for entry in entries) <= ENTRIES
     assert sorted(f.id for problem in grouped for f in problem.findings) == sorted(f.id for f in offenders(model))
     assert not [entry.cause for entry in entries if entry.cause.startswith("failed-")]
     rewording.assert_independent_of_wording(hash_chain.read(home.work / "out" / "record.jsonl"))
