@@ -25,7 +25,7 @@ from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, require, subject
-from pytest_k8sha.rules.workloads.objects import owner_of, value_at
+from pytest_k8sha.rules.workloads.objects import is_terminated, owner_of, value_at
 from pytest_k8sha.rules.workloads.updates import rollout
 
 if TYPE_CHECKING:
@@ -163,6 +163,8 @@ def satisfiable(inventory: Inventory) -> Iterator[Finding]:
             yield _of_workloads(inventory, budget)
         elif owners:
             yield _counted(budget, owners)
+        elif (job := _job(inventory, budget, running=True)) and not value_at(budget, "status.disruptionsAllowed"):
+            yield Finding.inconclusive(budget, f"it allows no eviction now, so a drain may wait until Job {job} ends")
         else:
             yield Finding.skipped(budget, "it matches the pods of no workload (see AVL-SEL-001)")
 
@@ -226,14 +228,22 @@ def _satisfiable(budget: Object, owners: Sequence[Workload | ObjectRef], expecte
     )
 
 
+def _job(inventory: Inventory, budget: Object, *, running: bool = False) -> str:
+    """The name of a Job whose pods the budget selects; empty if there is none."""
+    pods = inventory.indexes.pod_labels(budget["metadata"].get("namespace", "")).select(
+        value_at(budget, "spec.selector")
+    )
+    owners = (owner_of(pod) for pod in pods if not (running and is_terminated(pod)))
+    return next((str(owner["name"]) for owner in owners if owner.get("kind") == "Job"), "")
+
+
 def _uncountable(inventory: Inventory, budget: Object, matched: list[Workload]) -> str:
     """Why the disruption controller cannot count the pods of a budget; empty if it can. A selector that also matches
     the pods of a Job does this whenever one exists, so it is reported without the budget's status."""
-    spec, namespace = budget.get("spec") or {}, budget["metadata"].get("namespace", "")
-    if matched and (spec.get("maxUnavailable") is not None or isinstance(spec.get("minAvailable"), str)):
-        owners = map(owner_of, inventory.indexes.pod_labels(namespace).select(spec.get("selector")))
-        if job := next((owner for owner in owners if owner.get("kind") == "Job"), None):
-            return f"it also selects the pods of Job {job['name']}, which has no scale subresource"
+    spec = budget.get("spec") or {}
+    needs_scale = spec.get("maxUnavailable") is not None or isinstance(spec.get("minAvailable"), str)
+    if matched and needs_scale and (job := _job(inventory, budget)):
+        return f"it also selects the pods of Job {job}, which has no scale subresource"
     conditions = (budget.get("status") or {}).get("conditions") or []
     message = next((str(c.get("message", "")) for c in conditions if c.get("reason") == "SyncFailed"), "")
     transient = matched and all(workload.builtin for workload in matched) and "scale subresource" not in message

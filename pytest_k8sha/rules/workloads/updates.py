@@ -115,7 +115,7 @@ def _unless_stuck(topology: Topology, workload: Workload, passed: Finding) -> Fi
 def _recreate(inventory: Inventory, topology: Topology, workload: Workload) -> Finding:
     if inventory.indexes.replica_group(workload):
         return Finding.skipped(workload, "its operator updates it as one of several replicas")
-    remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1"
+    remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1 if that pod fits"
     if inventory.wanted(workload) == 1 and (choices := shared_claims.decision(workload)):
         remedy = f"keep Recreate, so that two pods never run at once, and {choices}"
     elif obstacle := surge.obstacle(inventory, topology.autoscalers, workload):
@@ -151,15 +151,14 @@ def _rolling(inventory: Inventory, topology: Topology, workload: Workload, allow
     # The budget's other workloads are assumed to have all their replicas.
     budgets = [b for b in inventory.budgets_of(workload) if selected_replicas(inventory, b, workload) == replicas]
     stay = max([1, *(replicas - allowed(subject(budget)) for budget in budgets)])
+    on_full_nodes = "maxUnavailable: 1, or " if replicas > stay else ""
     result = Finding.that(
         unavailable == 0 or replicas - unavailable >= stay,
         workload,
-        (
-            f"maxUnavailable {max_unavailable} of {replicas} leaves {replicas - unavailable} serving, "
-            f"{stay} must stay available"
-        ),
+        f"maxUnavailable {max_unavailable} of {replicas} leaves {replicas - unavailable} serving, "
+        f"{stay} must stay available",
         rule=_RULE,
-        remedy=f"set {path}.maxUnavailable: 0 and maxSurge: 1",
+        remedy=f"set {path}.{on_full_nodes}maxUnavailable: 0 and maxSurge: 1 only if a node has room for an extra pod",
         field=f"{path}.maxUnavailable",
         code="max-unavailable-too-high",
     )
@@ -203,7 +202,7 @@ def _stateful_rollout(workload: Workload) -> Finding:
         workload,
         f"an update stops {unavailable} of {workload.replicas} replicas at a time",
         rule=_RULE,
-        remedy=remedy if workload.replicas > 1 else shared_claims.qualified(workload, "set spec.replicas: 2"),
+        remedy=remedy if workload.replicas > 1 else shared_claims.qualified(workload, "set spec.replicas: 2 or more"),
         field="spec.replicas",
         code="max-unavailable-too-high",
     )

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import cache, cached_property, reduce
 from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_being_deleted
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.rules.workloads import node_affinity, pod_resources
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.objects import is_ready, is_terminated, labels_of, owner_of, value_at
@@ -54,6 +55,8 @@ class Placement:
             if not (candidates := self._candidates(pod, spec, volumes)):
                 code, reason, remedy = self._mismatch(spec, volumes)
                 failure = pod.failed(code, f"a new pod cannot be scheduled: {reason}", remedy)
+                if pod.workload.group == "batch" and any(not p["spec"].get("nodeName") for p in pod.pods):
+                    failure = replace(failure, location=Location("status.active"))  # AVL-RUN-001 reports other kinds
                 yield self._unless_autoscaled(pod, spec, volumes, failure)
                 return
             if rejections := [*kubelet.rejections(pod.workload, pod.pod, map(self._nodes.__getitem__, candidates))]:
@@ -167,6 +170,8 @@ class Placement:
                 "add a node in the zone of the volume, or bring back the node of a local volume; otherwise restore the "
                 "data to a new claim. Do not put the label on another node: that does not move the data"
             )
+            if volumes and all(reached := [*map(self._selected, volumes)]) and not set.intersection(*reached):
+                remedy = "copy the data to new claims in one zone, using volumeBindingMode: WaitForFirstConsumer"
             return "volume-affinity", f"no matching node reaches its volumes ({selector})", remedy
         if not (names := names & self._schedulable):
             return "nodes-unavailable", "all matching nodes are cordoned or not ready", "restore or add such a node"

@@ -179,7 +179,8 @@ def test_a_single_writer_is_not_advised_to_run_twice() -> None:
         inventory(workload(replicas=1, pod=pod, strategy={"type": "Recreate"}), services=[service()])
     )
     assert result.code == "recreate-strategy"
-    assert all(term in result.remedy for term in ("replicate", "mysql"))
+    assert "replication" in result.remedy
+    assert "RollingUpdate" not in result.remedy
 
 
 def test_a_cluster_without_budgets_is_not_inconclusive() -> None:

@@ -6,11 +6,12 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.workloads import budgets, references, spread
-from pytest_k8sha.rules.workloads.model import HOST
+from pytest_k8sha.rules.workloads import budgets, references, spread, updates
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from tests.unit.rules.workloads.test_fixes import cluster, quota, web
 from tests.unit.rules.workloads.test_placement import codes, having, node_pool
+from tests.unit.rules.workloads.test_restarts import Setup, container, node, obj, owned_by
 from tests.unit.rules.workloads.test_scheduling import HOST_PORT, running
 from tests.unit.rules.workloads.test_spread import anti
 from tests.unit.workload_sample import bad, budget, strangers
@@ -50,3 +51,40 @@ def test_a_node_pool_for_other_pods_is_not_named() -> None:
     pool["spec"]["template"]["spec"]["taints"] = [{"key": "gpu", "effect": "NoSchedule"}]
     growth = NodeAutoscalers(having(running({}, 3), pool)).growth({}, HOST, (), 1)
     assert (growth.domains, growth.reason) == (0, "")
+
+
+@pytest.mark.parametrize(("replicas", "first"), [(10, "maxUnavailable: 1"), (1, "maxUnavailable: 0")])
+def test_the_advice_for_an_update_does_not_assume_room_for_an_extra_pod(replicas: int, first: str) -> None:
+    subject = web(replicas=replicas, strategy={"rollingUpdate": {"maxUnavailable": 2}})
+    [failure] = bad(updates.rollout(cluster(subject, budget(minAvailable=max(1, replicas - 1)))))
+    assert failure.remedy.startswith(f"set spec.strategy.rollingUpdate.{first}")
+    assert "room for an extra pod" in failure.remedy
+
+
+def job_with_volumes(zones: str, node_name: str = "") -> Setup:
+    volumes = [{"name": zone, "persistentVolumeClaim": {"claimName": zone}} for zone in zones]
+    spec = {"containers": [container()], "volumes": volumes}
+    objects = [
+        obj("Job", "backup", apiVersion="batch/v1", spec={"template": {"spec": spec}}, status={"active": 1}),
+        obj("Pod", "backup-1", metadata=owned_by("Job", "backup"), spec=spec | {"nodeName": node_name}),
+    ]
+    for zone in zones:
+        terms = [{"matchExpressions": [{"key": ZONE, "operator": "In", "values": [zone]}]}]
+        objects.append(obj("PersistentVolumeClaim", zone, spec={"volumeName": zone}))
+        objects.append(
+            obj("PersistentVolume", zone, "", spec={"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}})
+        )
+    return Setup(*objects, node("a"), node("b"))
+
+
+@pytest.mark.parametrize(("zones", "node_helps"), [("ab", False), ("c", True)])
+def test_a_new_node_is_not_advised_for_volumes_in_two_zones(zones: str, node_helps: bool) -> None:
+    setup = job_with_volumes(zones)
+    [failure] = setup.placement.matching(setup.pod)
+    assert (failure.code, "add a node" in failure.remedy) == ("volume-affinity", node_helps)
+
+
+@pytest.mark.parametrize(("node_name", "field"), [("", "status.active"), ("a", "")])
+def test_a_job_is_marked_if_its_pod_has_no_node_now(node_name: str, field: str) -> None:
+    setup = job_with_volumes("c", node_name)
+    assert [failure.location.field for failure in setup.placement.matching(setup.pod)] == [field]
