@@ -8,6 +8,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, shared_claims, surge, unmanaged_pods
@@ -17,6 +18,9 @@ from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, Inventory, Object, Workload, subject
 from pytest_k8sha.rules.workloads.objects import is_terminated, value_at
+from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
+from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, predict
+from pytest_k8sha.rules.workloads.restarts.placement import Placement
 from pytest_k8sha.rules.workloads.scheduling import Scheduling
 from pytest_k8sha.rules.workloads.spread_terms import required_terms
 from pytest_k8sha.rules.workloads.topology import Topology
@@ -80,6 +84,18 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
         selected, stay = counts(inventory, budgets[name])
         return selected - stay
 
+    @cache
+    def next_pods() -> dict[int, NextPod]:
+        return {id(pod.workload): pod for pod in predict(inventory, lambda _: False) if isinstance(pod, NextPod)}
+
+    def with_room(workload: Workload, passed: Finding) -> Finding:
+        try:
+            pod, is_needed = next_pods().get(id(workload)), not rollouts.unavailable(workload, workload.replicas)
+            return (pod and placement.extra_pod(pod, is_needed=is_needed)) or passed
+        except (Inconclusive, RequestError) as error:
+            return replace(passed, seen=f"{passed.seen} (free resources are not evaluated: {error})")
+
+    placement = Placement(inventory, Lookup(inventory.objects))
     budgets, topology = {subject(budget): budget for budget in inventory.budgets}, Topology(inventory)
     for workload in (w for w in inventory.workloads if w.scalable and inventory.wanted(w)):
         if not (workload.builtin or custom_kinds.of(workload)) or workload.derived:
@@ -96,11 +112,14 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
             result = _rolling(inventory, topology, workload, allowed)
         if result.is_failed and not result.code.startswith(_NO_SURGE) and inventory.is_single_worker(workload):
             result = Finding.skipped(workload, SINGLE_WORKER)
-        yield _unless_stuck(topology, workload, result) if result.is_passed and inventory.nodes else result
+        if result.is_passed and inventory.nodes:
+            result = _doubt(topology, workload) or with_room(workload, result)
+        yield result
     yield from unmanaged_pods.left_out(inventory)
 
 
-def _unless_stuck(topology: Topology, workload: Workload, passed: Finding) -> Finding:
+def _doubt(topology: Topology, workload: Workload) -> Finding | None:
+    """Why constraints or a quota may keep a new pod from running."""
     pods = [pod for pod in topology.inventory.pods_of(workload) if not is_terminated(pod)]
     constraints = [term for term in required_terms(workload) if term.is_constraint]
     terms = [term for term in constraints if not term.per_revision]  # they count old pods, and can exclude the others
@@ -109,7 +128,7 @@ def _unless_stuck(topology: Topology, workload: Workload, passed: Finding) -> Fi
         return Finding.inconclusive(workload, f"a new pod may stay Pending because of {cause}")
     if quota := next(surge.quotas(topology.inventory, workload, 0), None):
         return Finding.skipped(workload, f"{quota.reason}, so other pods may take the place of one that stops")
-    return replace(passed, seen=f"{passed.seen} (free resources are not evaluated)")
+    return None
 
 
 def _recreate(inventory: Inventory, topology: Topology, workload: Workload) -> Finding:

@@ -68,8 +68,8 @@ class Rules:
             "": (self._placement, self._room),
         }
         rules = by_cause[cause]
-        if is_rollout:  # a pass of AVL-WRK-006 says that it does not cover resources
-            rules = (*rules, self._rollout) if cause in SHORTAGES else (self._rollout, *rules)
+        if is_rollout:
+            rules = (self._rollout, *rules)
         own, *related = (rule[namespace, name] for rule in rules)
         findings = [*own, *(f for f in chain(*related) if f.is_failed or f.is_inconclusive)]
         verdicts = (f.verdict for f in findings if len(nodes) > 1 or not _is_skipped_for_zones(f, name))

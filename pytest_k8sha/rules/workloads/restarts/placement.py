@@ -97,6 +97,24 @@ class Placement:
                 doubts.append(self._unless_autoscaled(pod, spec, volumes, doubt))
         yield from doubts or [result]
 
+    def extra_pod(self, pod: NextPod, *, is_needed: bool) -> Finding | None:
+        """Why an update may lack room for a new pod; None if it has room. Unless an extra pod ``is_needed``, an old
+        one stops first."""
+        priority = self._priority(pod)
+        for spec, volumes, _ in self._replicas(pod) if pod.spec.get("schedulerName") in DEFAULT_SCHEDULERS else ():
+            candidates = self._candidates(pod, spec, volumes)
+            fitting, _ = self._room(frozenset(candidates), priority, **self._needs(spec, pod.namespace))
+            if candidates and not fitting:
+                text = "no matching node has room for an extra pod"
+                if not is_needed:
+                    return pod.skipped(f"{text}, so other pods may take the place of one that stops")
+                remedy = "add a node, or let an old pod stop first (maxUnavailable: 1)"
+                doubt = pod.unknown(f"{text}, which an update needs; {remedy}")
+                return self._unless_autoscaled(pod, spec, volumes, doubt)
+            if fitting != candidates and required_terms(pod.workload):
+                return pod.skipped(f"its scheduling constraints may exclude the nodes that have room; {REHEARSE}")
+        return None
+
     def _doubt(self, pod: NextPod, crowded: dict[str, str], *, has_full_nodes: bool) -> Finding | None:
         """Why the room that another node has now may not be there for the replica."""
         rivals = "a replica fits on another node, but the pods of {} {} may not all fit elsewhere; " + REHEARSE
