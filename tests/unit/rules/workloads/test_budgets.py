@@ -11,7 +11,18 @@ from hypothesis import strategies as st
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.rules.workloads import budgets
 from tests import detection
-from tests.unit.workload_sample import bad, budget, inventory, service, strangers, thing, verdicts, workload
+from tests.unit.workload_sample import (
+    bad,
+    budget,
+    inventory,
+    nodes,
+    pods,
+    service,
+    strangers,
+    thing,
+    verdicts,
+    workload,
+)
 
 
 @pytest.mark.parametrize(
@@ -169,6 +180,27 @@ def test_a_shared_budget_counts_the_other_workloads_during_an_update(least: int,
     both = [workload(name, replicas=4, labels={"app": "web"}) for name in ("stable", "canary")]
     results = budgets.rollout(inventory(*both, budgets=[budget(minAvailable=least)]))
     assert [result.ok for result in results] == [ok, ok]
+
+
+@pytest.mark.parametrize(
+    ("slots", "unavailable", "verdict"), [(2, 0, "passed"), (1, 0, "inconclusive"), (1, 1, "not evaluated")]
+)
+def test_an_update_on_full_nodes_does_not_pass(slots: int, unavailable: int, verdict: str) -> None:
+    web = workload(strategy={"rollingUpdate": {"maxUnavailable": unavailable}})
+    running, small = pods(web, "node-0", "node-1", "node-2"), nodes()
+    for node in small:
+        node["status"]["allocatable"]["pods"] = str(slots)
+    cluster = inventory(web, nodes=small, pods=running, objects=lambda _, kind: running if kind == "Pod" else [])
+    assert [result.verdict for result in budgets.rollout(cluster)] == [verdict]
+
+
+def test_a_budget_that_waits_for_a_job_is_inconclusive() -> None:
+    (pod,) = pods(workload(), "node-0")
+    pod["metadata"]["ownerReferences"] = [
+        {"apiVersion": "batch/v1", "kind": "Job", "name": "import", "controller": True}
+    ]
+    (result,) = budgets.satisfiable(inventory(pods=[pod], budgets=[budget(minAvailable=1)]))
+    assert (result.is_inconclusive, "import" in result.seen) == (True, True)
 
 
 def test_a_single_writer_is_not_advised_to_run_twice() -> None:
