@@ -91,7 +91,7 @@ GROUPS = {
 
 EXAMPLES = {
     "k8sha check": "Check the cluster of your current context, read-only",
-    "k8sha run [SUITE]": "Check two new local clusters: tenancy, availability, failover, restore",
+    "k8sha run [SUITE]": "Run tenancy, availability, failover or restore checks",
     "k8sha lint k8s/": "Check manifests before you deploy",
 }
 

@@ -38,10 +38,7 @@ def service(name: str = "web", app: str = "web", **spec: Any) -> dict[str, Any]:
 
 def nodes(count: int = 3, zones: int = 3) -> list[dict[str, Any]]:
     return [
-        {
-            "metadata": {"name": f"node-{n}", "labels": {HOST: f"node-{n}", ZONE: f"zone-{n % zones}"}},
-            "status": {"allocatable": {"cpu": "64", "memory": "256Gi", "pods": "110"}},
-        }
+        {"metadata": {"name": f"node-{n}", "labels": {HOST: f"node-{n}", ZONE: f"zone-{n % zones}"}}}
         for n in range(count)
     ]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING
@@ -89,11 +90,11 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
         return {id(pod.workload): pod for pod in predict(inventory, lambda _: False) if isinstance(pod, NextPod)}
 
     def with_room(workload: Workload, passed: Finding) -> Finding:
-        try:
-            pod, is_needed = next_pods().get(id(workload)), not rollouts.unavailable(workload, workload.replicas)
-            return (pod and placement.extra_pod(pod, is_needed=is_needed)) or passed
-        except (Inconclusive, RequestError) as error:
-            return replace(passed, seen=f"{passed.seen} (free resources are not evaluated: {error})")
+        with suppress(Inconclusive, RequestError):
+            if value_at(inventory.nodes[0], "status.allocatable") and (pod := next_pods().get(id(workload))):
+                is_needed = not rollouts.unavailable(workload, workload.replicas)
+                return placement.extra_pod(pod, is_needed=is_needed) or passed
+        return replace(passed, seen=f"{passed.seen} (free resources are unknown, and not evaluated)")
 
     placement = Placement(inventory, Lookup(inventory.objects))
     budgets, topology = {subject(budget): budget for budget in inventory.budgets}, Topology(inventory)

@@ -8,7 +8,6 @@ from functools import cached_property
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of, labels_of
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
-from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.systems.karpenter.node_pools import (
     DISRUPTED,
     DO_NOT_DISRUPT,
@@ -35,7 +34,7 @@ class Karpenter(NodeAutoscaler):
         return [NodePool(obj) for obj in self.autoscalers.objects(GROUP, "NodePool")]
 
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:
-        tolerated = [pool for pool in self.groups if admits({"spec": pool.node_spec}, pod.get("tolerations") or [])]
+        tolerated = [pool for pool in self.groups if pool.is_tolerated_by(pod)]
         refusals = {str(pool): pool.refusal(pod) for pool in tolerated}  # the other pools are meant for other pods
         pools = [pool for pool in tolerated if not refusals[str(pool)]]
         if not pools:

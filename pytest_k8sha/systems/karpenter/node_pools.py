@@ -47,13 +47,16 @@ class NodePool:
     def node_spec(self) -> Mapping[str, Any]:
         return self._template.get("spec") or {}
 
+    def is_tolerated_by(self, pod: Mapping[str, Any]) -> bool:
+        return admits({"spec": self.node_spec}, pod.get("tolerations") or [])
+
     def refusal(self, pod: Mapping[str, Any]) -> str:
         """Returns why the pool cannot add a node for a pod spec, or an empty string if it can."""
         if self._spec.get("replicas") is not None:
             return "has a fixed number of nodes"
         if is_being_deleted(self.obj) or condition(self.obj, "Ready").get("status") == "False":
             return "is not ready"
-        if not admits({"spec": self.node_spec}, pod.get("tolerations") or []):
+        if not self.is_tolerated_by(pod):
             return "has a taint that the pods do not tolerate"
         if not any(map(self._satisfies, node_affinity.terms(pod))):
             return "does not match the pods' node selector or node affinity"

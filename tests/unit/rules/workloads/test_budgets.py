@@ -189,7 +189,7 @@ def test_an_update_on_full_nodes_does_not_pass(slots: int, unavailable: int, ver
     web = workload(strategy={"rollingUpdate": {"maxUnavailable": unavailable}})
     running, small = pods(web, "node-0", "node-1", "node-2"), nodes()
     for node in small:
-        node["status"]["allocatable"]["pods"] = str(slots)
+        node["status"] = {"allocatable": {"cpu": "8", "memory": "32Gi", "pods": str(slots)}}
     cluster = inventory(web, nodes=small, pods=running, objects=lambda _, kind: running if kind == "Pod" else [])
     assert [result.verdict for result in budgets.rollout(cluster)] == [verdict]
 
