@@ -106,6 +106,8 @@ class Placement:
             fitting, _ = self._room(frozenset(candidates), priority, **self._needs(spec, pod.namespace))
             if candidates and not fitting:
                 text = "no matching node has room for an extra pod"
+                if resizing := self._new_nodes.resizing(candidates):
+                    return pod.skipped(f"{text}; {resizing}")
                 if not is_needed:
                     return pod.skipped(f"{text}, so other pods may take the place of one that stops")
                 remedy = "add a node, or let an old pod stop first (maxUnavailable: 1)"
