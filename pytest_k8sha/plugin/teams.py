@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
-from pytest_k8sha.core.model import PLATFORM, Impact
+from pytest_k8sha.core.model import LABEL_RUN, PLATFORM, Impact
 from pytest_k8sha.plugin.item_state import ROOT, case_of
 from pytest_k8sha.plugin.readiness import Readiness
 
@@ -35,7 +35,7 @@ _API_VERSIONS = {
 
 def discover(session: Session, cluster: Cluster, orders: Sequence[TenantOrder], ready: Readiness) -> None:
     """Adds the team of each namespace to the facts of a cluster. It only reads, and never raises."""
-    from pytest_k8sha.reports.owners import PROBLEM_FACT, TEAMS_FACT
+    from pytest_k8sha.reports.owners import APPLIED_FACT, PROBLEM_FACT, TEAMS_FACT
     from pytest_k8sha.rules.tenancy import platform_evidence, team_labels, unmapped
 
     tenants = {name: tenant["name"] for tenant in ready.tenants for name in tenant["namespaces"] or [tenant["name"]]}
@@ -43,6 +43,9 @@ def discover(session: Session, cluster: Cluster, orders: Sequence[TenantOrder], 
         namespaces, keys = cluster.snapshot.current("v1", "Namespace"), session.options.team_labels
         platform = platform_evidence.platform_of(cluster, keys)
         teams = team_labels.assign(namespaces, tenants, keys, unmapped.platform_matcher(orders), platform)
+        created = (space["metadata"] for space in namespaces if LABEL_RUN in (space["metadata"].get("labels") or ()))
+        if applied := sorted(meta["name"] for meta in created if teams.namespaces[meta["name"]] == PLATFORM):
+            ready.facts[APPLIED_FACT] = applied
     except K8shaError as error:
         ready.facts[PROBLEM_FACT] = str(error)
         teams = team_labels.assign([], tenants, session.options.team_labels)

@@ -23,6 +23,8 @@ TEAMS_FACT = "teams"
 """The key of a cluster's line that maps each namespace to its team."""
 PROBLEM_FACT = "teams_problem"
 """The key of a cluster's line that says why that map is incomplete."""
+APPLIED_FACT = "applied_namespaces"
+"""The key of a cluster's line that lists the namespaces in which a run applied the user's manifests."""
 
 _MADE_BY_RUN = re.compile(r"[a-z0-9-]+-[0-9a-f]{10}(?:-[a-z0-9-]+)?")
 

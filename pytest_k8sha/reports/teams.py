@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.reports import exposure
 from pytest_k8sha.reports.model import ClusterView, Finding, ReportModel, Result, RunView, Selection
-from pytest_k8sha.reports.owners import TEAMS_FACT, Owners, by_cluster, namespace_of
+from pytest_k8sha.reports.owners import APPLIED_FACT, TEAMS_FACT, Owners, by_cluster, namespace_of
 from pytest_k8sha.reports.team_scope import Relation, Scope
 
 
@@ -93,6 +93,7 @@ def narrow(model: ReportModel, selection: Selection) -> ReportModel:
 
 def _cluster(cluster: ClusterView, results: list[Result], scope: Scope) -> ClusterView:
     facts = dict(cluster.facts)
+    facts.pop(APPLIED_FACT, None)
     if TEAMS_FACT in facts:
         facts[TEAMS_FACT] = {name: team for name, team in scope.owners.teams.items() if name in scope.own_namespaces}
     if isinstance(facts.get("problem"), str):

@@ -15,7 +15,7 @@ from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import BINDINGS, Offender, foreign_clusters, identify, of_result
 from pytest_k8sha.reports.model import RehearsedPatch, ReportModel, Result, severity_rank
-from pytest_k8sha.reports.owners import Owners, namespace_of_ref
+from pytest_k8sha.reports.owners import APPLIED_FACT, Owners, namespace_of_ref
 from pytest_k8sha.reports.problems.cause_table import (
     FAILED_DRILL,
     FAILED_TEST,
@@ -83,6 +83,7 @@ def problems(model: ReportModel) -> list[Problem]:
     omitted = {id(r): r.failed_subjects - len(r.with_verdict(r.verdict) or [r]) for r in model.results if r.partly_kept}
     purposes = {(r.cluster, str(f.object)): f.purpose for r in model.results for f in r.findings if f.purpose}
     owners = model.owners or {cluster.name: Owners.of(cluster.facts) for cluster in model.clusters}
+    applied = {cluster.name: cluster.facts.get(APPLIED_FACT) or () for cluster in model.clusters}
     unordered = []
     for (cluster, name), groups in by_object.items():
         for root in _roots(groups, order):
@@ -92,6 +93,7 @@ def problems(model: ReportModel) -> list[Problem]:
             is_selected = PLATFORM in model.selection.teams or problem.namespace in model.selection.namespaces
             team = owners.get(cluster, Owners()).teams.get(problem.namespace)
             is_add_on = problem.team == PLATFORM == team and not is_selected
+            is_add_on &= problem.namespace not in applied.get(cluster, ())
             unordered.append(_rated(problem, root.cause, purposes.get((cluster, name)), is_add_on=is_add_on))
     return sorted(unordered, key=urgency)
 

@@ -212,3 +212,10 @@ def test_a_title_puts_no_other_kind_before_a_workload():
 def test_the_last_step_of_two_remedies_is_given_once(first, expected):
     findings = [of(DATABASE, "x", remedy=first, name="a"), of(DATABASE, "y", remedy="b; then restart", name="b")]
     assert [problem.remedy for problem in problems(model_of(failed("AVL-PLC-001", *findings)))] == [expected]
+
+
+def test_the_manifests_that_a_run_applied_are_no_add_on():
+    model = model_of(single(of(GRAFANA, "single-replica")))
+    assert [problem.add_on for problem in problems(model)] == ["monitoring"]
+    model.clusters[0].facts["applied_namespaces"] = ["monitoring"]
+    assert [(problem.add_on, problem.minor) for problem in problems(model)] == [("", False)]
