@@ -19,7 +19,6 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.reports import findings, fix_text
 from pytest_k8sha.reports.model import RehearsedPatch
 from pytest_k8sha.reports.problems import Problem, problems
-from pytest_k8sha.rules.check_index import bundled_checks
 from pytest_k8sha.suites.twin.allowed_checks import ALLOWED, REHEARSALS
 from pytest_k8sha.whatif.change.patches import PatchRehearsal, Trial, places_pods
 
@@ -74,9 +73,7 @@ def _runner(session: Session, model: ReportModel, name: str) -> Runner:
     rehearsal = PatchRehearsal(session.cluster(name), session.folder.journal)
 
     def run(trials: Sequence[Trial], checks: set[str]) -> Recheck:
-        rechecks: list[Recheck] = []
-        rehearsal.run(trials, lambda twin: rechecks.append(_recheck(session, model, name, twin, checks)))
-        return rechecks[0]
+        return rehearsal.run(trials, lambda twin: _recheck(session, model, name, twin, checks))
 
     return run
 
@@ -163,7 +160,7 @@ def _text(effect: Effect, problem: Problem) -> str:
 def _recheck(session: Session, model: ReportModel, name: str, twin: Cluster, checks: set[str]) -> Recheck:
     """Runs the checks on the copy, under the name of its source, so that their findings have the same ids."""
     options, tenants = session.options, session.readiness(name).tenants
-    checks = (checks & bundled_checks().keys() & {*ALLOWED}) - {*REHEARSALS}
+    checks = (checks & {*ALLOWED}) - {*REHEARSALS}
     if any(t["model"] != "existing" or any(p["kubeconfig"] for p in t["personas"].values()) for t in tenants):
         checks, tenants = {check for check in checks if not check.startswith("TEN-")}, []  # they would not use the copy
     tests = {r.nodeid.partition("[")[0] for r in model.results if r.cluster == name and r.check in checks}

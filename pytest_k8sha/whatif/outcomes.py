@@ -63,6 +63,11 @@ class Effect:
     desired: int = 0
     """The declared number of replicas, if it has one."""
 
+    @property
+    def remaining(self) -> int:
+        """The ready replicas after rescheduling, if other workloads get the room first."""
+        return self.lowest if self.order_dependent and not self.voluntary else self.after
+
 
 @dataclass(frozen=True)
 class Blocker:

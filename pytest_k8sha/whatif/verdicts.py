@@ -53,8 +53,7 @@ def _is_colocated(effect: Effect) -> bool:
 def _stays_short(effect: Effect) -> bool:
     """If workloads compete for room, each is judged as the loser, so that the verdict is the same in every run."""
     acceptable = _BY_DESIGN | {CAPACITY} if effect.order_dependent else _BY_DESIGN  # the shortage has its own finding
-    remaining = effect.lowest if effect.order_dependent and not effect.voluntary else effect.after
-    return not _is_enough(effect, remaining) or bool(effect.cause and effect.cause.code not in acceptable)
+    return not _is_enough(effect, effect.remaining) or bool(effect.cause and effect.cause.code not in acceptable)
 
 
 def _is_enough(effect: Effect, replicas: int) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.outcomes import Outcome
 
+T = TypeVar("T")
 _UPGRADE = "an upgrade"
 _ADMISSION_KINDS = {"Namespace", "ResourceQuota", "LimitRange"}
 _Replicas = dict[tuple[str, str], tuple[int, int]]
@@ -71,8 +72,8 @@ class PatchRehearsal:
         self._cluster, self._journal, self._source = cluster, journal, rehearsal.source_of(cluster)
         self._before: list[Outcome] = []
 
-    def run(self, trials: Sequence[Trial], inspect: Callable[[Cluster], None]) -> None:
-        """Applies the patches in their order, and completes the trials. ``inspect`` gets the patched copy."""
+    def run(self, trials: Sequence[Trial], inspect: Callable[[Cluster], T]) -> T:
+        """Applies the patches in their order, and completes the trials. Returns ``inspect`` of the patched copy."""
         groups = {Key.of_change(change).group for trial in trials for change in trial.fix.changes}
         crds = [crd if crd["spec"]["group"] in groups else _without_schema(crd) for crd in self._source[DEFINITIONS]]
         source = replace(self._source, objects={**self._source.objects, **({DEFINITIONS: crds} if crds else {})})
@@ -87,13 +88,14 @@ class PatchRehearsal:
                     if trial.failure:
                         break
             rehearsal.settle(twin, source, result, workloads)
-            inspect(twin)
+            inspection = inspect(twin)
         effects = [*rollouts.effects(result), *endpoints.effects(result)]
         if any(key.group in {"apps", "policy"} or key.kind in _ADMISSION_KINDS for key in result.changed):
             effects += self._losses_and_drains(result, trials)
         for effect in effects:
             if effect.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
                 _attribute(effect, trials, result.after)
+        return inspection
 
     def _losses_and_drains(self, result: Rehearsal, trials: Sequence[Trial]) -> list[Effect]:
         snapshot = result.before.snapshot
@@ -132,8 +134,7 @@ def _replicas(state: State, outcomes: Sequence[Outcome]) -> _Replicas:
     for event, group in by_event.items():
         for effect in chain.from_iterable(outcome.effects.values() for outcome in group):
             lowest, after = result[event, effect.workload]
-            remaining = effect.lowest if effect.order_dependent and not effect.voluntary else effect.after
-            result[event, effect.workload] = min(lowest, effect.lowest), min(after, remaining)
+            result[event, effect.workload] = min(lowest, effect.lowest), min(after, effect.remaining)
     return result
 
 
