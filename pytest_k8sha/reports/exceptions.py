@@ -328,7 +328,7 @@ def _why_no_problem(rule: Rule, model: ReportModel, every: list[Problem]) -> str
         return "the problem has permissions, ports or other findings that it does not list: `k8sha accept` adds them"
     cause = cause_table().causes.get(rule.problem)
     if not (cause or rule.findings):
-        return "there is no cause of this name: `k8sha findings` lists the causes"
+        return "unknown cause: `k8sha findings` lists the causes"
     check, _, code = next(iter(cause.checks if cause else [f.check for f in rule.findings]), "").partition(" ")
     results = [result for result in model.results if result.name == check and rule.cluster in {"", result.cluster}]
     if not Coverage(results).complete or any(result.selection or result.namespaces for result in results):
