@@ -1,9 +1,9 @@
-"""``k8sha accept``: writes exceptions for problems and findings of a record."""
+"""``k8sha accept``: writes exceptions for problems and findings of a record, or of manifests."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import asdict
+from collections.abc import Iterable, Sequence
+from dataclasses import asdict, replace
 from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -35,6 +35,14 @@ LISTED = 200
     show_default=True,
     help="The record with the findings, or its folder.",
 )
+@click.option(
+    "--lint",
+    "manifests",
+    multiple=True,
+    type=click.Path(path_type=Path, exists=True, allow_dash=True),
+    help="Take the findings from `k8sha lint PATH` instead of a record. Repeatable.",
+)
+@click.option("--all-namespaces", is_flag=True, help="Accept a cause in all namespaces, with one exception.")
 @options.exceptions
 @options.teams
 @options.as_json
@@ -46,12 +54,14 @@ def accept(
     reason: str | None,
     owner: str | None,
     record: Path,
+    manifests: tuple[Path, ...],
+    all_namespaces: bool,
     exceptions: Path | None,
     team: tuple[str, ...],
     namespace: tuple[str, ...],
     as_json: bool,
 ) -> None:
-    """Accept problems or findings until a date, so that `k8sha run` shows them as accepted.
+    """Accept problems or findings until a date, so that `k8sha run` and `k8sha lint` show them as accepted.
 
     PROBLEM is a cause or an id that `k8sha findings` lists. A cause gets one exception for each namespace, which also
     covers objects that are created there later. An id gets one for its object. Neither covers a further permission or
@@ -64,12 +74,15 @@ def accept(
     from pytest_k8sha.reports.exceptions import apply, rule_for
     from pytest_k8sha.reports.exceptions_file import add
     from pytest_k8sha.reports.findings import all_inconclusive_subjects, offenders
+    from pytest_k8sha.reports.lint.problems import for_manifests
 
-    model = teams.select(load(files(record)), team, namespace)
+    if ((all_namespaces or manifests) and team) or (all_namespaces and namespace):
+        raise UsageError("--lint excludes --team, and --all-namespaces excludes --team and --namespace")
+    model = _linted(manifests, namespace) if manifests else teams.select(load(files(record)), team, namespace)
     damaged_records.warn(model.digests)
     existing = options.read_exceptions(exceptions) if exceptions is None or exceptions.exists() else None
     if existing:
-        apply(model, existing[1])
+        apply(model, for_manifests(existing[1]) if manifests else existing[1])
     if not findings:
         _list([o for o in (*offenders(model), *all_inconclusive_subjects(model)) if not o.accepted], as_json=as_json)
         return
@@ -77,7 +90,10 @@ def accept(
     rules = []
     for reference in dict.fromkeys(findings):
         offender = _finding(reference, model)
-        rules += [rule_for(offender, model, **terms)] if offender else _for_problems(reference, model, terms)
+        if offender:
+            rules.append(rule_for(offender, model, **terms))
+        else:
+            rules += _for_problems(reference, model, terms, all_namespaces=all_namespaces)
     path = exceptions or options.EXCEPTIONS
     add(path, rules)
     if as_json:
@@ -87,6 +103,16 @@ def accept(
         later = ", also for objects that are created later" if rule.namespace else ""
         console.say(one_line(f"accepted until {rule.until}: {rule.label}{later}"))
     console.say(f"written to {path}")
+
+
+def _linted(paths: Sequence[Path], namespaces: Sequence[str]) -> ReportModel:
+    """A single namespace is also that of the objects without one, as for ``k8sha lint``."""
+    from pytest_k8sha.cli.lint import run_linter
+    from pytest_k8sha.reports.lint.problems import report_of
+    from pytest_k8sha.reports.selection import Selection
+
+    model, _ = report_of(run_linter(paths, namespaces[0] if len(namespaces) == 1 else "").findings)
+    return replace(model, selection=Selection.of((), namespaces))
 
 
 def _finding(reference: str, model: ReportModel) -> Offender | None:
@@ -115,7 +141,7 @@ def _require_subjects(reference: str, findings: Iterable[Offender]) -> None:
         )
 
 
-def _for_problems(reference: str, model: ReportModel, terms: dict[str, Any]) -> list[Rule]:
+def _for_problems(reference: str, model: ReportModel, terms: dict[str, Any], *, all_namespaces: bool) -> list[Rule]:
     """Returns the exceptions for a problem or cause. Existing ones are renewed only if everything is accepted already,
     so that they keep their reasons."""
     from pytest_k8sha.reports.exceptions import rule_for_problems
@@ -131,6 +157,7 @@ def _for_problems(reference: str, model: ReportModel, terms: dict[str, Any]) -> 
         _require_subjects(reference, problem.findings)
         is_namespace = is_cause and problem.namespace and not selection.teams  # teams can share a namespace
         scope = ("namespace", problem.namespace) if is_namespace else ("object", problem.object)
+        scope = ("namespace", "*") if is_cause and all_namespaces else scope
         groups.setdefault((problem.cause, problem.cluster, *scope), []).append(problem)
     if not groups:
         where = f" in {selection}" if selection else ""

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,7 +16,9 @@ from pytest_k8sha.cli.app import JSON
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
+    from pytest_k8sha.reports.exceptions import Rule
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.linter import Result
 
 
 def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
@@ -38,40 +43,119 @@ def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
 )
 @click.option("--fix", is_flag=True, help="Apply safe automatic fixes to the files.")
 @click.option("--strict", is_flag=True, help="Treat every warning as an error.")
+@click.option(
+    "--fail-on",
+    type=click.Choice(["error", "broken", "new"]),
+    multiple=True,
+    help="What causes exit code 1: any error (the default), or only what is broken: refused, or never able to start, "
+    "route, fire or restore. With --baseline or --since, only new findings count; new alone means any new error.",
+)
+@click.option(
+    "--baseline",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Fail only on findings that are not in this file, which --format json wrote.",
+)
+@click.option("--since", metavar="REVISION", help="Fail only on findings that this Git revision does not have.")
+@options.exceptions
 @options.debug
 @click.pass_context
-def lint(ctx: click.Context, paths: tuple[Path, ...], *, format_: str, namespace: str, fix: bool, strict: bool) -> None:
+def lint(
+    ctx: click.Context,
+    paths: tuple[Path, ...],
+    *,
+    format_: str,
+    namespace: str,
+    fix: bool,
+    strict: bool,
+    fail_on: tuple[str, ...],
+    baseline: Path | None,
+    since: str | None,
+    exceptions: Path | None,
+) -> None:
     """Check manifests without a cluster, with the same rules that check a cluster.
 
     PATH is a file, a folder with *.yaml, *.yml and *.json files, or - for the standard input, such as
     `helm template CHART | k8sha lint -`. Pass manifests that are deployed together in one call.
 
-    Exit code 2 when an input cannot be read, 1 with errors, 5 when there was nothing to check, else 0.
+    Exit code 2 when an input cannot be read, 1 with errors, 5 when there was nothing to check, else 0. With --fail-on
+    broken, --baseline or --since, the output is short, and the exit code is 2 when a path does not exist, 1 when a
+    finding fails, else 0.
     """
-    import sys
+    from pytest_k8sha.core import garbage_collection
+    from pytest_k8sha.rules.lint import fixes
 
-    from pytest_k8sha.core import garbage_collection, limits
-    from pytest_k8sha.rules.lint import files, fixes, linter, output
-
-    if fix and any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths):
+    has_pipe = any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths)
+    if fix and has_pipe:
         raise UsageError("a pipe or the standard input cannot be fixed", remedy="pass files, or omit --fix")
-
-    def run_linter() -> linter.Result:
-        stdin = sys.stdin.buffer if Path("-") in paths else b""
-        with suppress(MemoryError):  # memory is freed only once the exception is cleared
-            return linter.lint(files.read(paths, stdin), namespace=namespace, strict=strict)
-        raise UsageError(f"the input {limits.OUT_OF_MEMORY}")
+    if since is not None and (baseline or has_pipe or not since or since.startswith("-")):
+        raise UsageError("--since needs a revision, and excludes --baseline and the standard input", value=since)
+    if "new" in fail_on and not (baseline or since):
+        raise UsageError("--fail-on new needs an earlier result", remedy="add --since REVISION or --baseline FILE")
+    accepting = options.read_exceptions(exceptions) if exceptions or options.EXCEPTIONS.exists() else None
 
     with garbage_collection.paused():
-        result = run_linter()
+        result = run_linter(paths, namespace, strict=strict)
         fixed: list[LintFinding] = []
-        while fix and (written := fixes.write(result.findings)):  # a fixed object may have further findings
+        while fix and (written := fixes.write(_unaccepted(result, accepting))):  # a fixed object may have more findings
             fixed += written
-            result = run_linter()
-        if format_ == "sarif":
-            console.dump(output.sarif(result))
-        elif format_ == "json":
-            console.dump(output.as_dict(result, fixed))
-        else:
-            console.raw("\n".join(output.text(result, fixed)))  # each line is escaped
+            result = run_linter(paths, namespace, strict=strict)
+        result.fail_on = "broken" if "broken" in fail_on and "error" not in fail_on else "error"
+        result.compared = bool(baseline or since)
+        if accepting or result.is_gate or format_ == "json":  # the default starts faster without the reports
+            _classify(result, accepting[1] if accepting else [])
+        if result.compared:
+            _compare(result, baseline, str(since), paths, namespace)
+        _show(result, fixed, format_)
     ctx.exit(result.exit_code)
+
+
+def run_linter(paths: Sequence[Path], namespace: str, *, strict: bool = False) -> Result:
+    """Reads and lints the paths. Raises `UsageError` if they do not fit into memory."""
+    from pytest_k8sha.core import limits
+    from pytest_k8sha.rules.lint import files, linter
+
+    stdin = sys.stdin.buffer if Path("-") in paths else b""
+    with suppress(MemoryError):  # memory is freed only once the exception is cleared
+        return linter.lint(files.read(paths, stdin), namespace=namespace, strict=strict)
+    raise UsageError(f"the input {limits.OUT_OF_MEMORY}")
+
+
+def _unaccepted(result: Result, accepting: tuple[Path, list[Rule]] | None) -> list[LintFinding]:
+    return (_classify(replace(result, notes=[]), accepting[1]) if accepting else result).findings
+
+
+def _classify(result: Result, rules: list[Rule]) -> Result:
+    from pytest_k8sha.reports.lint.problems import classify
+
+    classify(result, rules)
+    return result
+
+
+def _compare(result: Result, file: Path | None, revision: str, paths: Sequence[Path], namespace: str) -> None:
+    """Marks the findings that the baseline file, or else the revision, does not have."""
+    from pytest_k8sha.cli.git_revision import checked_out
+    from pytest_k8sha.core.text import listed
+    from pytest_k8sha.reports.lint import baseline
+
+    if file:
+        result.findings = baseline.compared(result.findings, baseline.read(file))
+        return
+    with checked_out(revision, paths) as earlier_paths:
+        earlier = _classify(run_linter(earlier_paths, namespace), [])
+    result.findings = baseline.compared(result.findings, [baseline.Entry.of(f.as_dict()) for f in earlier.findings])
+    if unread := sorted(earlier.unread - result.unread):
+        result.notes.append(f"not read or rendered at {revision}, so all their findings are new: {listed(unread)}")
+
+
+def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:
+    from pytest_k8sha.rules.lint import output
+    from pytest_k8sha.rules.lint.engine.output import fixed_line, line
+
+    if format_ != "text":
+        console.dump(output.sarif(result) if format_ == "sarif" else output.as_dict(result, fixed))
+    elif result.is_gate:
+        from pytest_k8sha.reports.lint import text
+
+        console.raw("\n".join([*map(fixed_line, fixed), *map(line, text.lines(result))]))
+    else:
+        console.raw("\n".join(output.text(result, fixed)))  # each line is escaped

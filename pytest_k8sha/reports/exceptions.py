@@ -1,7 +1,7 @@
 """``exceptions.yaml``: problems and findings that a person has accepted, each until a date and for a reason.
 
-An exception with ``problem`` covers one cause in a namespace or for an object, and its symptoms. It covers a finding
-that says more than the cause does, such as a permission, only if it lists that finding.
+An exception with ``problem`` covers one cause in a namespace, in all (``*``) or for an object, and its symptoms. It
+covers a finding that says more than the cause does, such as a permission, only if it lists that finding.
 
 An exception with ``check`` covers one check on one cluster for one cause: its cause code or, where it has none, its
 text. Only its subject is a pattern. One with the code ``inconclusive`` covers only a subject without a verdict. It also
@@ -84,7 +84,9 @@ class Rule(FindingPattern):
     model_config = ConfigDict(json_schema_extra={"anyOf": [{"required": [*keys]} for keys in _REQUIRED]})
 
     problem: _Optional[str] = Field("", description="the name of a cause, such as single-replica")
-    namespace: _Optional[str] = Field("", description="with problem: all objects of this namespace, also later ones")
+    namespace: _Optional[str] = Field(
+        "", description="with problem: all objects of this namespace (* for all), also later ones"
+    )
     object: _Optional[str] = Field("", description="with problem: only this object, such as Deployment shop/web")
     cluster: str = Field("", description="the cluster's name; empty for a check across clusters, or a problem on any")
     uid: str = Field("", description="the uid of the cluster's kube-system namespace; restricts it to that cluster")
@@ -110,7 +112,11 @@ class Rule(FindingPattern):
     @property
     def scope(self) -> str:
         """The subject, object or namespace that it applies to."""
-        return self.subject or self.object or f"namespace {self.namespace}"
+        return (
+            self.subject
+            or self.object
+            or ("all namespaces" if self.namespace == "*" else f"namespace {self.namespace}")
+        )
 
     @property
     def label(self) -> str:
@@ -121,7 +127,7 @@ class Rule(FindingPattern):
         return (
             self.problem == problem.cause
             and self.cluster in {"", problem.cluster}
-            and self.namespace in {"", problem.namespace or offender.namespace}
+            and self.namespace in {"", "*", problem.namespace or offender.namespace}
             and self.object in {"", problem.object}
         )
 

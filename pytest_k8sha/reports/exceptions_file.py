@@ -33,6 +33,7 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
     entries = document["exceptions"]
     for rule in rules:
         data = rule.model_dump(exclude_defaults=True) | {"until": rule.until.replace()}  # a copy avoids a YAML alias
+        data |= {"cluster": rule.cluster} if rule.check else {}  # required, even if it is empty
         position = next((n for n, other in enumerate(existing) if rule.same_finding(other)), None)
         if position is None:
             entries.append(data)

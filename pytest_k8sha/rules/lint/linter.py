@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
@@ -18,6 +20,7 @@ from pytest_k8sha.rules.lint import (
     other_commands,
     rule_runner,
     rules,
+    selectors,
     skipped,
     text_files,
 )
@@ -28,6 +31,7 @@ from pytest_k8sha.rules.lint.system_rules import rules_for
 from pytest_k8sha.rules.lint.tenants import definitions
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.files import Text, Texts
     from pytest_k8sha.rules.lint.objects import Manifest
@@ -35,6 +39,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Object
 
 NOTHING_EVALUATED = 5
+NO_INPUT = "no-input"
+"""The cause code of LNT-001 for a path that does not exist, and for standard input that cannot be read."""
 
 
 @dataclass(slots=True)
@@ -48,6 +54,32 @@ class Result(LintResult):
     unknown: list[tuple[str, str, str]] = field(default_factory=list)
     judged: int = 0
     skipped: list[Skipped] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    """Remarks about the exceptions and the baseline."""
+    fail_on: str = "error"
+    """``error`` or ``broken``."""
+    compared: bool = False
+    """Whether the findings were compared with a baseline. Only new ones fail then."""
+
+    @property
+    def is_gate(self) -> bool:
+        """Whether only some of the errors fail."""
+        return self.compared or self.fail_on != "error"
+
+    def fails(self, finding: LintFinding) -> bool:
+        """Whether a finding fails a gate."""
+        counts = finding.broken if self.fail_on == "broken" else finding.severity == "error"
+        return finding.code == NO_INPUT or (counts and not finding.is_unchecked and finding.new is not False)
+
+    @property
+    def unread(self) -> set[str]:
+        """The files that could not be read, and the charts and kustomizations that were not rendered."""
+        unrendered = {entry.name for entry in self.skipped if entry.type in {"chart", "kustomization"}}
+        return unrendered | {finding.path for finding in self.findings if finding.rule is objects.UNREADABLE}
+
+    @property
+    def nothing_checked(self) -> bool:
+        return not (self.judged or self.findings or self.accepted)
 
     @property
     def unreadable(self) -> bool:
@@ -56,10 +88,13 @@ class Result(LintResult):
 
     @property
     def exit_code(self) -> int:
-        """2 if an input could not be read, 1 if there are errors, 5 if no rule applied to any object, otherwise 0."""
+        """2 if an input could not be read, 1 if there are errors, 5 if no rule applied to any object, otherwise 0.
+        For a gate: 2 if an input does not exist, 1 if a finding fails, otherwise 0."""
+        if self.is_gate:
+            return max((2 if f.code == NO_INPUT else 1 for f in self.findings if self.fails(f)), default=0)
         if self.unreadable or self.count("error"):
             return 2 if self.unreadable else 1
-        return 0 if self.judged or self.findings else NOTHING_EVALUATED
+        return NOTHING_EVALUATED if self.nothing_checked else 0
 
 
 @garbage_collection.paused()
@@ -67,7 +102,7 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     """Lints the manifests of all texts together. ``namespace`` applies to objects without one, and defaults to that of
     the other objects. ``strict`` turns warnings into errors."""
     result = Result(files=len(texts.texts), skipped=list(texts.skipped))
-    findings = [objects.UNREADABLE.finding(p.path, p.line, int(p.line > 0), p.field, p.message) for p in texts.problems]
+    findings = [*map(_unreadable, texts.problems)]
     manifest_texts = _without_text_files(texts.texts, result, findings)
     documents = [_read(text, result) for text in manifest_texts]
     findings += [fixes.without_untested_edits(finding) for document in documents for finding in document.findings]
@@ -88,7 +123,7 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
         applied = ManifestSet(together, namespace or usual_namespace(together), complete)
         findings += _judge(applied, inputs, result)
     if strict:
-        findings = [replace(f, severity="error") if f.severity == "warning" else f for f in findings]
+        findings = [replace(f, severity="error", strict=True) if f.severity == "warning" else f for f in findings]
     lines = {text.path: split(text.text)[0] for text in texts.texts if "k8sha" in text.text}
     by_path: dict[str, list[LintFinding]] = {}
     for finding in findings:
@@ -101,6 +136,23 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
         result.findings += kept
         result.allowed += allowed
     return result
+
+
+def _unreadable(problem: FileProblem) -> LintFinding:
+    finding = objects.UNREADABLE.finding(
+        problem.path, problem.line, int(problem.line > 0), problem.field, problem.message
+    )
+    if os.path.isdir(problem.path):  # noqa: PTH112 - never raises
+        return replace(finding, code="no-manifests")
+    return finding if os.path.lexists(problem.path) else replace(finding, code=NO_INPUT)
+
+
+def _with_reason(finding: LintFinding, text: Text) -> LintFinding:
+    """Gives LNT-001 a cause code if the text need not be a faulty manifest. Only a variable is found in an object."""
+    if finding.object or "{{" in "".join(text.text.split("\n")[max(finding.line - 2, 0) : finding.line]):
+        return replace(finding, code="not-rendered")
+    is_manifest = text.explicit or re.search(r"(?im)^[\s{\"-]*(apiVersion|kind)\b", text.text)
+    return finding if is_manifest else replace(finding, code="no-manifests")
 
 
 def _without_text_files(texts: Iterable[Text], result: Result, findings: list[LintFinding]) -> list[Text]:
@@ -123,7 +175,9 @@ def _without_text_files(texts: Iterable[Text], result: Result, findings: list[Li
 def _read(text: Text, result: Result) -> objects.Document:
     """Reads the manifests of a text, or lints it as the configuration file of a system."""
     if (findings := config_files.lint_file(text)) is None:
-        return objects.read(text)
+        document = objects.read(text)
+        document.findings = [_with_reason(f, text) if f.rule is objects.UNREADABLE else f for f in document.findings]
+        return document
     result.judged += 1
     return objects.Document(findings=findings)
 
@@ -173,7 +227,10 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
             continue
         result.judged += 1
         if outcome.verdict is Verdict.FAILED:
-            finding = _finding(manifest, rules.rule_of(check), outcome, applied.manifests[0].path)
+            rated = (
+                selectors.rated(outcome, manifest, applied) if manifest and outcome.code in selectors.CODES else outcome
+            )
+            finding = _finding(manifest, rules.rule_of(check), rated, applied.manifests[0].path)
             yield fixer.with_fix(finding, manifest) if manifest else finding
     stateful = rule_runner.run(applied, inputs)
     yield from stateful.findings
@@ -207,10 +264,11 @@ def _finding(manifest: Manifest | None, rule: Rule, outcome: Finding, first_path
         line,
         column,
         rule,
-        rule.severity,
+        "warning" if outcome.severity == "warning" else rule.severity,
         outcome.location.field,
         f"{outcome.subject}: {outcome.seen}{source}",
         outcome.remedy or rule.remedy,
         code=outcome.code,
         object=manifest.ref if manifest else outcome.object,
+        outcome=outcome,
     )

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import output
 from pytest_k8sha.rules.lint.engine.sarif import sarif_notification
-from pytest_k8sha.rules.lint.linter import NOTHING_EVALUATED, Result
 from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE, Skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.linter import Result
 
 NAMED = 5
 """How many names a line about skipped input lists."""
@@ -27,8 +27,9 @@ def text(result: Result, fixed: Sequence[LintFinding] = ()) -> Iterator[str]:
 
 
 def _not_checked(result: Result) -> Iterator[str]:
+    yield from result.notes
     yield from _skipped_lines(result.skipped)
-    if result.exit_code == NOTHING_EVALUATED:
+    if result.nothing_checked:
         yield "nothing was checked: no rule applies to any of the objects"
     if result.unknown:
         count = len(result.unknown)
@@ -55,6 +56,8 @@ def as_dict(result: Result, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]
     unknown = [{"rule": rule, "subject": subject, "reason": reason} for rule, subject, reason in result.unknown]
     return {
         **output.as_dict(result, fixed),
+        "accepted": [finding.as_dict() for finding in result.accepted],
+        "notes": result.notes,
         "skipped": [asdict(entry) for entry in result.skipped],
         "unknown": unknown,
         "need_a_cluster": rules.NEED_A_CLUSTER,

@@ -70,6 +70,8 @@ CODES: dict[Admission, str] = {
             remedy="Limit each rule that the findings name to the namespaces and pods that need to connect.",
         ),
         Cause("no-default-deny", code="ingress-not-isolated"),
+        Cause("selects-nothing", code="selects-no-pods"),
+        Cause("invalid-network-policy", "broken", "{object} {is|are} rejected by the API server", code="invalid-field"),
     ],
     reads=[
         *permissions.ROUTES,

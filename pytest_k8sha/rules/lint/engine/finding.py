@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+import re
+from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal, Self, cast
 
 from pytest_k8sha.core import finding as core
-from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.model import ObjectRef, Purpose, Verdict
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
@@ -16,6 +17,9 @@ Severity = Literal["error", "warning", "note"]
 
 DOCUMENT, LINT_DOCUMENT = "docs/chaos-lint.md", "docs/lint-rules.md"
 """The generated rule references of ``k8sha chaos lint`` and ``k8sha lint``."""
+
+UNCHECKED = frozenset({"not-rendered", "no-manifests"})
+"""The cause codes of LNT-001 for a template, and for a file or folder of another program."""
 
 
 @dataclass(frozen=True)
@@ -53,7 +57,8 @@ class Rule(str):
     """A lint rule. Its ``id`` is stable and never reused. As a string, which `Finding.rule` holds, a rule is its id.
 
     ``fix`` describes what ``--fix`` does, and is empty if a person must decide. ``page`` is the rule's documentation,
-    if that is not a section of a generated reference.
+    if that is not a section of a generated reference. An error of an LNT rule proves that something is broken: it is
+    refused, or can never start, route, fire or restore. ``not_broken`` has the cause codes of the errors that do not.
     """
 
     id: str
@@ -63,6 +68,7 @@ class Rule(str):
     remedy: str
     fix: str = ""
     page: str = ""
+    not_broken: tuple[str, ...] = ()
 
     def __new__(cls, id: str, *_: object, **__: object) -> Self:  # noqa: A002
         return str.__new__(cls, id)
@@ -87,6 +93,11 @@ class Rule(str):
     def finding(self, path: str, line: int, column: int, field: str, message: str) -> LintFinding:
         """Returns a finding with this rule's severity and remedy."""
         return LintFinding(path, line, column, self, self.severity, field, message, self.remedy)
+
+
+def without_indexes(path: str) -> str:
+    """Returns the path of a field without the positions in lists, which change when an item is inserted."""
+    return re.sub(r"\[\d+\]", "[]", path)
 
 
 def source_of(finding: core.Finding) -> FieldPath:
@@ -131,12 +142,43 @@ class LintFinding:
     code: str = ""
     """The cause code, where the rule is a check."""
     object: ObjectRef | None = None
+    _: KW_ONLY
+    outcome: core.Finding | None = None
+    """The finding as it would be on a cluster, where the rule is a check. ``purpose`` is that of its workload."""
+    purpose: Purpose | None = None
+    strict: bool = False
+    """Whether it is a warning that ``--strict`` made an error."""
+    id: str = ""
+    """Identifies it across runs. `pytest_k8sha.reports.lint` sets this field and the following ones."""
+    cause: str = ""
+    has_broken_cause: bool = False
+    accepted: str = ""
+    expired: bool = False
+    new: bool | None = None
+    """None without a baseline."""
 
     @staticmethod
     def of(finding: core.Finding, path: str, position: tuple[int, int], field: str, message: str) -> LintFinding:
         """Places a lint rule's finding at a line and column."""
         rule, severity, remedy = cast("Rule", finding.rule), severity_of(finding), finding.remedy
         return LintFinding(path, *position, rule, severity, field, message, remedy, (), finding.code, finding.object)
+
+    @property
+    def own_severity(self) -> Severity:
+        """The severity without ``--strict``."""
+        return "warning" if self.strict else self.severity
+
+    @property
+    def is_unchecked(self) -> bool:
+        """Whether it is about input that could not be checked, and that may well be correct."""
+        return self.code in UNCHECKED
+
+    @property
+    def broken(self) -> bool:
+        """Whether the files prove that something is refused, or can never start, route, fire or restore."""
+        if not self.rule.id.startswith("LNT-") or self.own_severity != "error":
+            return self.has_broken_cause
+        return not self.is_unchecked and self.code.partition(":")[0] not in self.rule.not_broken
 
     @property
     def fixable(self) -> bool:
@@ -158,6 +200,10 @@ class LintFinding:
             "fixable": self.fixable,
             **({"code": self.code} if self.code else {}),
             **({"object": self.object.as_dict()} if self.object else {}),
+            **({"id": self.id, "cause": self.cause, "broken": self.broken} if self.id else {}),
+            **({"own_severity": self.own_severity} if self.strict else {}),
+            **({"accepted": self.accepted} if self.accepted else {}),
+            **({} if self.new is None else {"new": self.new}),
         }
 
     def __str__(self) -> str:

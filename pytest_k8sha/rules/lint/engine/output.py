@@ -22,19 +22,27 @@ def line(text: str) -> str:
     return printable(text.replace("\n", " "))
 
 
+def remedy_line(finding: LintFinding) -> str:
+    return f"    remedy: {finding.remedy}{' (--fix writes it)' if finding.fixable else ''}"
+
+
+def fixed_line(finding: LintFinding) -> str:
+    where = f"{finding.path}:{finding.line}:{finding.column}"
+    return line(f"{where}: fixed: {finding.rule.id} {finding.field}: {finding.remedy}")
+
+
 def text(result: LintResult, fixed: Sequence[LintFinding] = ()) -> Iterator[str]:
     """Yields each finding with its remedy, then a summary line."""
-    for finding in fixed:
-        where = f"{finding.path}:{finding.line}:{finding.column}"
-        yield line(f"{where}: fixed: {finding.rule.id} {finding.field}: {finding.remedy}")
+    yield from map(fixed_line, fixed)
     for finding in result.findings:
         yield line(str(finding))
-        yield line(f"    remedy: {finding.remedy}{' (--fix writes it)' if finding.fixable else ''}")
+        yield line(remedy_line(finding))
     counts = ", ".join(
         f"{result.count(s)} {s}{'' if result.count(s) == 1 else 's'}" for s in ("error", "warning", "note")
     )
     files = f"{result.files} file{'' if result.files == 1 else 's'}"
     allowed = f", {len(result.allowed)} allowed by comments" if result.allowed else ""
+    allowed += f", {len(result.accepted)} accepted by exceptions" if result.accepted else ""
     yield f"{counts}{allowed} in {result.objects} {result.subject}{'' if result.objects == 1 else 's'} in {files}"
 
 
@@ -61,6 +69,9 @@ def sarif(result: LintResult, catalogue: Sequence[Rule] | None = None) -> dict[s
     results = [_result(finding, index[finding.rule.id]) for finding in result.findings]
     in_source = {"suppressions": [{"kind": "inSource"}]}
     results += [{**_result(finding, index[finding.rule.id]), **in_source} for finding in result.allowed]
+    for finding in result.accepted:
+        suppression = {"kind": "external", "status": "accepted", "justification": finding.accepted}
+        results.append({**_result(finding, index[finding.rule.id]), "suppressions": [suppression]})
     invocation: dict[str, Any] = {
         # GitHub rejects the log of an unsuccessful run, so one unreadable file must not hide the other findings.
         "executionSuccessful": not result.unreadable or result.objects > 0,
@@ -100,5 +111,6 @@ def _result(finding: LintFinding, index: int) -> dict[str, Any]:
         "level": finding.severity,
         "message": {"text": f"{message}. Remedy: {finding.remedy}."},
         "locations": [location],
+        **({} if finding.new is None else {"baselineState": "new" if finding.new else "unchanged"}),
         **({"properties": {"object": finding.object.as_dict()}} if finding.object else {}),
     }

@@ -24,7 +24,8 @@ class LintResult:
     """The findings in a set of files.
 
     ``objects`` is the number of objects that were checked. ``allowed`` has the findings that a comment
-    ``# k8sha: allow ID`` suppresses, on their line or the line above. They do not affect the exit code.
+    ``# k8sha: allow ID`` suppresses, on their line or the line above. ``accepted`` has those that an exception
+    accepts. Neither affect the exit code.
     """
 
     tool: ClassVar[str]
@@ -34,6 +35,7 @@ class LintResult:
     files: int = 0
     objects: int = 0
     allowed: list[LintFinding] = field(default_factory=list)
+    accepted: list[LintFinding] = field(default_factory=list, kw_only=True)
 
     def count(self, severity: str) -> int:
         """Returns the number of findings with this severity."""
@@ -53,7 +55,7 @@ class LintResult:
 
     def catalogue(self) -> list[Rule]:
         """Returns the rules that a SARIF log lists: by default, those of the findings."""
-        by_id = {f.rule.id: f.rule for f in [*self.findings, *self.allowed]}
+        by_id = {f.rule.id: f.rule for f in [*self.findings, *self.allowed, *self.accepted]}
         return [by_id[id_] for id_ in sorted(by_id)]
 
 

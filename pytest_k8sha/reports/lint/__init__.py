@@ -1,0 +1,1 @@
+"""Applies what a run has to the findings of ``k8sha lint``: exceptions, problems, and an earlier result."""

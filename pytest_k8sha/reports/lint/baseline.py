@@ -1,0 +1,79 @@
+"""Decides which findings of the linter are new. Neither the file nor the line of an object identifies a finding."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.reports import narrowing
+from pytest_k8sha.rules.lint.engine import source
+from pytest_k8sha.rules.lint.engine.finding import without_indexes
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A finding as a baseline has it. ``name`` has its object, and the field or container."""
+
+    rule: str
+    name: str
+    code: str
+    path: str
+    has_object: bool
+    gravity: int
+
+    @staticmethod
+    def of(data: dict[str, Any]) -> Entry:
+        """Reads a finding of ``--format json``."""
+        rule, field, ref = str(data["rule"]), data["field"], data.get("object")
+        part = without_indexes(field) if rule.startswith("LNT-") else "".join(re.findall(r"\[name=.*?\]", field))
+        name = f"{ObjectRef(**ref)} {part}" if ref else part
+        gravity = ("note", "warning", "error").index(data.get("own_severity", data["severity"]))
+        gravity += data.get("broken", True) and data["severity"] == "error"
+        return Entry(rule, name, str(data.get("code", "")), str(data["path"]), bool(ref), gravity)
+
+    def covers(self, other: Entry) -> bool:
+        """Whether a later finding of the same rule and name is the same, or less. A file may have been renamed."""
+        is_other_file = not self.has_object and self.path != other.path and os.path.lexists(self.path)
+        if is_other_file or other.gravity > self.gravity:
+            return False
+        earlier, later = (narrowing.Claim(entry.name, entry.code) for entry in (self, other))
+        return self.code == other.code or bool(narrowing.covering(later, [earlier], [later]))
+
+
+def read(path: Path) -> list[Entry]:
+    """Reads what ``--format json`` wrote. Raises `UsageError`."""
+    text = source.read(path)
+    try:
+        data = json.loads(text)
+        return [Entry.of(finding) for finding in (*data["findings"], *data.get("accepted", ()))]
+    except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
+        remedy = "write it with `k8sha lint PATH --format json`, without --baseline"
+        raise UsageError("the baseline is not a result of the linter", value=str(path), remedy=remedy) from error
+
+
+def compared(findings: Sequence[LintFinding], baseline: Sequence[Entry]) -> list[LintFinding]:
+    """Marks each finding as new or not. An entry covers only one, preferably in its own file, so a mistake of one
+    environment is new when it is copied to another. A finding whose exception has expired is new."""
+    unused: dict[tuple[str, str], list[Entry]] = {}
+    for entry in baseline:
+        unused.setdefault((entry.rule, entry.name), []).append(entry)
+    new = {position: Entry.of(finding.as_dict()) for position, finding in enumerate(findings)}
+    for exact in (True, False):
+        for position, entry in list(new.items()):
+            candidates = unused.get((entry.rule, entry.name), [])
+            fitting = (old for old in candidates if not exact or (old.path, old.code) == (entry.path, entry.code))
+            if earlier := next((old for old in fitting if old.covers(entry)), None):
+                candidates.remove(earlier)
+                del new[position]
+    return [replace(finding, new=position in new or finding.expired) for position, finding in enumerate(findings)]

@@ -1,0 +1,100 @@
+"""Turns the findings of the linter into a report, so that they get the exceptions, causes and order of a run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.reports import exceptions
+from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.model import Finding, ReportModel, Result
+from pytest_k8sha.reports.problems import Consequence, TodoItem, problems, todo_list
+from pytest_k8sha.reports.problems.cause_table import cause_table
+from pytest_k8sha.rules.catalogue import Cause
+from pytest_k8sha.rules.check_index import installed_checks
+from pytest_k8sha.rules.lint.engine.finding import without_indexes
+from pytest_k8sha.rules.lint.linter import NO_INPUT
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.linter import Result as LintResult
+
+_SEVERITIES = {"error": "high", "warning": "medium", "note": "low"}
+_NO_RUN: dict[str, Any] = dict.fromkeys(("suite", "impact", "cluster", "nodeid", "reason", "started", "run"), "")
+
+
+def report_of(findings: Iterable[LintFinding]) -> tuple[ReportModel, list[LintFinding]]:
+    """Returns the report, and the findings in the order that it has them."""
+    groups: dict[tuple[bool, str, str], list[LintFinding]] = {}
+    for finding in findings:
+        groups.setdefault((not finding.broken, finding.own_severity, finding.rule.id), []).append(finding)
+    ordered = [groups[key] for key in sorted(groups)]  # the first finding of a problem decides how urgent it is
+    return ReportModel([*map(_result, ordered)], [], [], []), [finding for group in ordered for finding in group]
+
+
+def _result(findings: Sequence[LintFinding]) -> Result:
+    """Each of the linter's own rules is a cause. Its warnings are likely faults, and so come before advice."""
+    first, rule = findings[0], findings[0].rule
+    severity, causes = _SEVERITIES[first.own_severity], list[Cause]()
+    if first.outcome is None:
+        is_fault = first.broken or first.own_severity == "warning"
+        causes.append(Cause(rule.id.lower(), "broken" if is_fault else "loss", f"{{object}}: {rule.title}"))
+    elif first.own_severity == rule.severity:
+        severity = installed_checks()[rule.id].severity.name.lower()
+    texts: dict[str, Any] = {"check": rule.id, "title": rule.title, "why": rule.why, "remedy": rule.remedy, **_NO_RUN}
+    result = Result(**texts, severity=severity, controls=(), verdict=Verdict.FAILED, duration=0, causes=(*causes,))
+    return replace(result, findings=tuple(map(_recorded, findings)))
+
+
+def _recorded(finding: LintFinding) -> Finding:
+    """The finding of a check is the same as on a cluster. That of a lint rule is named by its object and field."""
+    if finding.outcome:
+        return Finding(**vars(finding.outcome), purpose=finding.purpose)
+    ref = finding.object or ObjectRef.for_name(finding.path, "File")
+    subject = f"{ref} {without_indexes(finding.field)}".strip()
+    return Finding(subject, Verdict.FAILED, finding.message, code=finding.code or "invalid", object=ref)
+
+
+def for_manifests(rules: Iterable[exceptions.Rule]) -> list[exceptions.Rule]:
+    """Manifests name no cluster, so the exceptions of all clusters apply to them."""
+    return [rule.model_copy(update={"cluster": "", "uid": ""}) for rule in rules]
+
+
+def classify(result: LintResult, rules: Sequence[exceptions.Rule]) -> None:
+    """Gives each finding its id and cause, decides whether that of a check is broken, and moves the accepted ones."""
+    model, ordered = report_of(result.findings)
+    outcome = exceptions.apply(model, for_manifests(rules))
+    expired = {offender.id for offender, _ in outcome.expired}
+    causes = {offender.id: problem.cause for problem in problems(model) for offender in problem.findings}
+    classified, table = {}, cause_table()
+    for finding, offender in zip(ordered, offenders(model), strict=True):
+        row = table.find(offender) if finding.own_severity == "error" else None
+        classified[id(finding)] = replace(
+            finding,
+            id=offender.id,
+            cause=causes[offender.id],
+            has_broken_cause=row is not None and row[0].consequence is Consequence.BROKEN,
+            accepted="" if finding.code == NO_INPUT else offender.accepted,
+            expired=offender.id in expired,
+        )
+    findings = [classified[id(finding)] for finding in result.findings]
+    result.findings = [finding for finding in findings if not finding.accepted]
+    result.accepted = [finding for finding in findings if finding.accepted]
+    if count := sum(finding.expired for finding in findings):
+        result.notes.append(f"findings whose exceptions have expired: {count}")
+    unknown = {r.problem for r, _ in outcome.unused if r.problem and not r.findings} - table.causes.keys()
+    result.notes += [f"an exception has the unknown cause {name}" for name in sorted(unknown)]
+
+
+def ranked(findings: Iterable[LintFinding]) -> list[tuple[TodoItem, list[LintFinding]]]:
+    """Returns the to-do list of classified findings. Several files can have a finding with the same id."""
+    model, ordered = report_of(findings)
+    by_id: dict[str, list[LintFinding]] = {}
+    for finding in ordered:
+        by_id.setdefault(finding.id, []).append(finding)
+    return [
+        (item, [finding for p in item.problems for offender in p.findings for finding in by_id.pop(offender.id, ())])
+        for item in todo_list(problems(model))
+    ]
