@@ -84,9 +84,7 @@ class Rule(FindingPattern):
     model_config = ConfigDict(json_schema_extra={"anyOf": [{"required": [*keys]} for keys in _REQUIRED]})
 
     problem: _Optional[str] = Field("", description="the name of a cause, such as single-replica")
-    namespace: _Optional[str] = Field(
-        "", description="with problem: all objects of this namespace (* for all), also later ones"
-    )
+    namespace: _Optional[str] = Field("", description="with problem: all objects of this namespace, or of all with *")
     object: _Optional[str] = Field("", description="with problem: only this object, such as Deployment shop/web")
     cluster: str = Field("", description="the cluster's name; empty for a check across clusters, or a problem on any")
     uid: str = Field("", description="the uid of the cluster's kube-system namespace; restricts it to that cluster")

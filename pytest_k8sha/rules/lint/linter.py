@@ -29,6 +29,7 @@ from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments,
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet, usual_namespace
 from pytest_k8sha.rules.lint.system_rules import rules_for
 from pytest_k8sha.rules.lint.tenants import definitions
+from pytest_k8sha.rules.workloads.purposes import purposes
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem
@@ -216,6 +217,7 @@ def _by_object(manifests: Sequence[Manifest]) -> dict[tuple[str, str, str], Mani
 def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> Iterator[LintFinding]:
     manifests, fixer = _by_object(applied.manifests), fixes.Fixer(applied)
     unchecked = {id(manifest): manifest for manifest in applied.manifests}
+    served = purposes(applied.inventory)
     for check, outcome in rules.judge(applied):
         if outcome.verdict is Verdict.NOT_EVALUATED:
             continue
@@ -231,6 +233,7 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
                 selectors.rated(outcome, manifest, applied) if manifest and outcome.code in selectors.CODES else outcome
             )
             finding = _finding(manifest, rules.rule_of(check), rated, applied.manifests[0].path)
+            finding = replace(finding, purpose=purpose) if (purpose := served.get(str(ref))) else finding
             yield fixer.with_fix(finding, manifest) if manifest else finding
     stateful = rule_runner.run(applied, inputs)
     yield from stateful.findings

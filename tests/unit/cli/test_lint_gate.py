@@ -1,0 +1,275 @@
+"""`k8sha lint` as a gate: exceptions, `--fail-on broken`, and what is new since a baseline or a Git revision."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from pytest_k8sha.cli.app import app
+from pytest_k8sha.core import processes
+
+TERMS = ("--until", "2999-01-01", "--reason", "a restart is acceptable")
+BROKEN = ("--fail-on", "broken")
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "shop").mkdir()
+    monkeypatch.chdir(tmp_path / "shop")
+    monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path))
+
+
+def k8sha(*words: str, code: int = 0) -> str:
+    done = CliRunner().invoke(app, list(words))
+    assert done.exit_code == code, done.output
+    return done.output
+
+
+def linted(*words: str, code: int = 0) -> dict[str, Any]:
+    return dict(json.loads(k8sha("lint", *words, "--format", "json", code=code)))
+
+
+def new(*words: str, code: int = 0) -> list[tuple[str, str]]:
+    return [
+        (f["path"], f["rule"]) for f in linted(*words, code=code)["findings"] if f["new"] and f["severity"] == "error"
+    ]
+
+
+def git(*words: str) -> str:
+    return processes.run(["git", "-c", "user.name=a", "-c", "user.email=a@example.com", *words], timeout=60).stdout
+
+
+def commit() -> None:
+    git("init", "-q")
+    git("add", "-A")
+    git("commit", "-qm", "change")
+
+
+def workload(name: str = "web", namespace: str = "shop", replicas: Any = 1, **container: Any) -> list[dict[str, Any]]:
+    meta, labels = {"name": name, "namespace": namespace}, {"app": name}
+    containers = [{"name": "main", "image": "example.com/app:1", "ports": [{"containerPort": 80}], **container}]
+    template = {"metadata": {"labels": {**labels}}, "spec": {"containers": containers}}
+    spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
+    return [
+        {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": meta, "spec": spec},
+        service(name, name, namespace),
+    ]
+
+
+def service(name: str, app_: str, namespace: str = "shop") -> dict[str, Any]:
+    spec = {"selector": {"app": app_}, "ports": [{"port": 80}]}
+    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": namespace}, "spec": spec}
+
+
+def write(path: str, *objects: Any, head: str = "") -> None:
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_text(head + yaml.safe_dump_all(objects))
+
+
+def test_advice_fails_the_default_but_not_the_gate() -> None:
+    write("app.yaml", *workload(), *workload("cart"))
+    k8sha("lint", ".", code=1)
+    output = k8sha("lint", ".", *BROKEN, "--strict")
+    assert len(output.splitlines()) <= 4
+    assert output.count("single-replica") == 1
+
+
+def test_what_is_broken_is_shown_in_full_and_first() -> None:
+    write("app.yaml", *workload(), service("public", "webb"))
+    first, remedy, *_ = k8sha("lint", ".", *BROKEN, code=1).splitlines()
+    assert first.startswith("app.yaml:")
+    assert ": error: AVL-SEL-001 " in first
+    assert remedy.startswith("    remedy: ")
+    assert [f["rule"] for f in linted(".", code=1)["findings"] if f["broken"]] == ["AVL-SEL-001"]
+
+
+def test_an_entry_point_comes_before_another_workload() -> None:
+    """As in a run, where a problem that stops requests from outside is more urgent."""
+    store = workload("store")
+    store[1]["spec"]["type"] = "LoadBalancer"
+    write("app.yaml", *workload("api"), *store)
+    output = k8sha("lint", ".", *BROKEN)
+    assert output.index("shop/store") < output.index("shop/api")
+
+
+@pytest.mark.parametrize(
+    ("text", "code"),
+    [
+        ("apiVersion: v1\nkind: Service\nmetadata: [\n", 1),
+        ('apiVersion: v1\nkind: Service\nmetadata:\n  {{- include "labels" . }}\n', 0),
+        ("site: [\n", 0),
+        (yaml.safe_dump(workload(replicas="${REPLICAS}")[0]), 0),
+    ],
+    ids=["unparsable", "template", "other program", "variable"],
+)
+def test_only_an_unparsable_manifest_is_broken(text: str, code: int) -> None:
+    """The others are named as not checked."""
+    Path("input.yaml").write_text(text)
+    assert "not checked: input.yaml" in k8sha("lint", ".", *BROKEN, code=code)
+
+
+def test_nothing_to_check_is_no_fault_but_a_wrong_path_is() -> None:
+    assert "not checked" in k8sha("lint", ".", *BROKEN)
+    write("values.yaml", {"replicas": 1})
+    assert "nothing was checked" in k8sha("lint", ".", *BROKEN)
+    k8sha("lint", "missing", *BROKEN, code=2)
+    k8sha("lint", "-", *BROKEN, code=2)
+
+
+@pytest.mark.parametrize("kind", ["NetworkPolicy", "PodDisruptionBudget", "Service"])
+@pytest.mark.parametrize(
+    ("name", "label", "severity"),
+    [
+        ("queue", "queue", "warning"),
+        ("other", "wbe-web", "warning"),
+        ("other", "webb", "error"),
+        ("web-svc", "site", "error"),
+    ],
+)
+def test_a_selector_for_other_pods_is_a_warning(kind: str, name: str, label: str, severity: str) -> None:
+    """It is a mistake if a workload nearly has the label, or has the name of the object."""
+    obj, selector = service(name, label), {"matchLabels": {"app": label}}
+    if kind == "NetworkPolicy":
+        obj |= {"apiVersion": "networking.k8s.io/v1", "kind": kind, "spec": {"podSelector": selector}}
+    elif kind != "Service":
+        obj |= {"apiVersion": "policy/v1", "kind": kind, "spec": {"selector": selector, "maxUnavailable": 1}}
+    write("app.yaml", *workload(), obj)
+    findings = linted(".", *BROKEN, code=int(severity == "error"))["findings"]
+    assert [f["severity"] for f in findings if f["cause"] == "selects-nothing"] == [severity]
+
+
+def test_a_cause_is_accepted_for_a_whole_run() -> None:
+    """Also in a namespace that is added later. Each format shows what was accepted."""
+    write("app.yaml", *workload())
+    k8sha("accept", "single-replica", "--lint", ".", "--all-namespaces", *TERMS)
+    write("more.yaml", *workload("cart", "later"))
+    assert "accepted by exceptions" in k8sha("lint", ".")
+    accepted = [f for f in linted(".")["accepted"] if f["rule"] == "AVL-WRK-001"]
+    assert [TERMS[-1] in f["accepted"] for f in accepted] == [True, True]
+    results = json.loads(k8sha("lint", ".", "--format", "sarif"))["runs"][0]["results"]
+    assert {r["suppressions"][0]["kind"] for r in results if r["ruleId"] == "AVL-WRK-001"} == {"external"}
+
+
+def test_an_exception_for_a_namespace_covers_no_other() -> None:
+    write("app.yaml", *workload(), *workload("cart", "other"))
+    k8sha("accept", "single-replica", "--lint", ".", "--namespace", "shop", *TERMS)
+    assert [f["object"]["name"] for f in linted(".", code=1)["findings"] if f["severity"] == "error"] == ["cart"]
+
+
+@pytest.mark.parametrize("key", ["id", "cause"])
+def test_the_finding_of_a_lint_rule_stays_accepted_when_it_moves(key: str) -> None:
+    """But the exception covers no other object."""
+    write("app.yaml", *workload(replicas="two"))
+    (finding,) = (f for f in linted(".", code=1)["findings"] if f["broken"])
+    k8sha("accept", finding[key], "--lint", ".", *TERMS)
+    Path("app.yaml").unlink()
+    write("moved.yaml", *workload(replicas="two"), head="# a comment\n")
+    k8sha("lint", ".", *BROKEN)
+    write("more.yaml", *workload("cart", replicas="two"))
+    k8sha("lint", ".", *BROKEN, code=1)
+
+
+def test_exceptions_of_a_cluster_apply_until_they_expire() -> None:
+    """An expired one fails even though the baseline has its finding. An invalid file is an error."""
+    write("app.yaml", *workload())
+    rule = {"problem": "single-replica", "object": "Deployment shop/web", "cluster": "prod", "reason": "small"}
+    write("../other.yaml", {"exceptions": [{**rule, "until": "2999-01-01"}]})
+    Path("../base.json").write_text(json.dumps(linted(".", "--exceptions", "../other.yaml")))
+    write("exceptions.yaml", {"exceptions": [{**rule, "until": "2020-01-01"}]})
+    assert "expired" in k8sha("lint", ".", "--baseline", "../base.json", code=1)
+    write("exceptions.yaml", {"exceptions": [{**rule, "problem": "single-replika", "until": "2999-01-01"}]})
+    assert "single-replika" in k8sha("lint", ".", code=1)
+    write("exceptions.yaml", {"exceptions": [rule]})
+    assert "until" in k8sha("lint", ".", code=2)
+
+
+def test_fix_leaves_an_accepted_finding() -> None:
+    write("app.yaml", *workload(replicas="3"))
+    before = Path("app.yaml").read_text()
+    k8sha("accept", "LNT-002", "--lint", ".", *TERMS)
+    k8sha("lint", ".", "--fix")
+    assert Path("app.yaml").read_text() == before
+
+
+@pytest.fixture(params=["--baseline", "--since"])
+def earlier(request: pytest.FixtureRequest) -> tuple[str, str]:
+    """The options that compare with a folder that has advice, a broken Service and a warning."""
+    write("dev/app.yaml", *workload(), service("public", "webb"), service("queue", "queue"))
+    write("prod/app.yaml", *workload(replicas=3))
+    Path("../base.json").write_text(json.dumps(linted(".", code=1)))
+    commit()
+    return request.param, "HEAD" if request.param == "--since" else "../base.json"
+
+
+def test_moved_lines_and_files_are_not_new(earlier: tuple[str, str]) -> None:
+    Path("dev/renamed.yaml").write_text("# a comment\n\n" + Path("dev/app.yaml").read_text())
+    Path("dev/app.yaml").unlink()
+    shutil.rmtree("prod")
+    assert new(".", "--fail-on", "new", *earlier) == []
+
+
+def test_a_mistake_of_one_environment_is_new_in_another(earlier: tuple[str, str]) -> None:
+    """New advice fails only without `--fail-on broken`."""
+    write("prod/app.yaml", *workload())
+    assert new(".", *earlier, code=1) == [("prod/app.yaml", "AVL-WRK-001")]
+    k8sha("lint", ".", *earlier, *BROKEN, "--fail-on", "new")
+    write("prod/public.yaml", service("public", "webb"))
+    assert k8sha("lint", ".", *earlier, *BROKEN, code=1).startswith("prod/public.yaml:")
+    results = json.loads(k8sha("lint", ".", *earlier, "--format", "sarif", code=1))["runs"][0]["results"]
+    assert {r["baselineState"] for r in results} == {"new", "unchanged"}
+
+
+def test_a_finding_that_becomes_worse_is_new(earlier: tuple[str, str]) -> None:
+    write("dev/app.yaml", *workload(), service("public", "webb"), service("queue", "weeb"))
+    assert new(".", *earlier, *BROKEN, code=1) == [("dev/app.yaml", "AVL-SEL-001")]
+
+
+def test_an_unreadable_file_is_known_by_its_path() -> None:
+    """It may be renamed. Once it is corrected, its findings are new, and the output says why."""
+    Path("a.yaml").write_text("kind: [\n")
+    commit()
+    assert "not checked: a.yaml" in k8sha("lint", ".", "--since", "HEAD")
+    git("mv", "a.yaml", "b.yaml")
+    k8sha("lint", ".", "--since", "HEAD")
+    write("a.yaml", *workload())
+    assert new(".", "--since", "HEAD", code=1) == [("b.yaml", "LNT-001"), ("a.yaml", "AVL-WRK-001")]
+    assert "at HEAD" in k8sha("lint", ".", "--since", "HEAD", code=1)
+
+
+def test_since_takes_any_path_and_changes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    """From a subfolder or from outside, in a renamed folder, and in one that did not exist."""
+    write("k8s/app.yaml", *workload())
+    commit()
+    git("mv", "k8s", "deploy")
+    write("later/app.yaml", *workload("cart"))
+    root, status, index = Path.cwd(), git("status", "--porcelain"), Path(".git/index").read_bytes()
+    for cwd, path in ((root, "deploy"), (root / "deploy", "app.yaml"), (root.parent, str(root / "deploy"))):
+        monkeypatch.chdir(cwd)
+        k8sha("lint", path, "--since", "HEAD")
+    monkeypatch.chdir(root)
+    k8sha("lint", "later", "--since", "HEAD", code=1)
+    assert (Path(".git/index").read_bytes(), git("status", "--porcelain")) == (index, status)
+
+
+def test_without_an_earlier_result_the_gate_does_not_pass() -> None:
+    """Before the first commit, everything is new."""
+    write("app.yaml", *workload())
+    Path("../other.json").write_text("[]")
+    for words in (
+        ("--since", "HEAD"),
+        ("--since", ""),
+        ("--fail-on", "new"),
+        ("--baseline", "../other.json"),
+        ("--baseline", "no"),
+    ):
+        k8sha("lint", ".", *words, code=2)
+    git("init", "-q")
+    k8sha("lint", ".", "--since", "HEAD", code=1)
+    commit()
+    assert "shallow" in k8sha("lint", ".", "--since", "HEAD~1", code=2)
