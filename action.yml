@@ -17,6 +17,9 @@ inputs:
   artifact:
     description: The name of the artifact with the report; the jobs of a matrix need different ones
     default: k8sha-report
+  lint:
+    description: Paths and options for `k8sha lint`, which then checks manifests instead of running kind and pytest
+    default: ""
   nightly:
     description: Suites and options for `k8sha nightly`, which then judges existing clusters instead of running pytest
     default: ""
@@ -27,13 +30,13 @@ runs:
   using: composite
   steps:
   - name: Look for kind and its node image in the cache
-    if: inputs.nightly == ''
+    if: inputs.nightly == '' && inputs.lint == ''
     uses: actions/cache@v5
     with:
       path: ~/.cache/k8sha-kind
       key: k8sha-${{ runner.os }}-${{ runner.arch }}-${{ inputs.kind }}-${{ inputs.node-image }}
   - name: Provide kind and its node image
-    if: inputs.nightly == ''
+    if: inputs.nightly == '' && inputs.lint == ''
     shell: sh
     env:
       KIND: ${{ inputs.kind }}
@@ -60,9 +63,16 @@ runs:
       PACKAGE: ${{ inputs.package }}
     run: |
       pip install --quiet "${PACKAGE:-$GITHUB_ACTION_PATH}" pytest-github-actions-annotate-failures
+  - name: Lint the manifests
+    if: inputs.lint != ''
+    shell: sh
+    env:
+      LINT: ${{ inputs.lint }}
+    run: |
+      k8sha lint $LINT
   - name: Run the tests
     id: tests
-    if: inputs.nightly == ''
+    if: inputs.nightly == '' && inputs.lint == ''
     shell: sh
     env:
       NODE_IMAGE: ${{ inputs.node-image }}

@@ -6,6 +6,9 @@ spec:
     tests:
       description: Files, folders and options for pytest, separated by spaces
       default: ""
+    lint:
+      description: Paths and options for `k8sha lint`, which then checks manifests in a job of its own
+      default: ""
     stage:
       default: test
     kind:
@@ -63,3 +66,17 @@ pytest-k8sha:
     paths: [k8sha-out/]  # without the slash, the merge request has no link
     reports:
       junit: k8sha-out/junit.xml
+k8sha-lint:
+  stage: $[[ inputs.stage ]]
+  image: alpine:3
+  variables:
+    LINT: "$[[ inputs.lint ]]"
+    PACKAGE: "$[[ inputs.package ]]"
+  rules:
+  - if: $LINT != "" && $CI_PIPELINE_SOURCE != "merge_request_event"  # the same pipelines as the job above
+  script:
+  - apk add --quiet git helm kustomize python3
+  - python3 -m venv /tmp/python && . /tmp/python/bin/activate
+  - pip install --quiet "$PACKAGE"
+  - |
+    k8sha lint $LINT

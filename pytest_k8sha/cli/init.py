@@ -55,12 +55,28 @@ jobs:
         tests: {tests}
 """
 
+GITHUB_LINT = """  lint:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+    - uses: actions/checkout@v5
+    - uses: actions/setup-python@v6
+      with:
+        python-version: "3.12"
+    - uses: ./.github/actions/pytest-k8sha
+      with:
+        package: {package}
+        lint: {lint}
+"""
+
 GITLAB = """include:
 - local: .gitlab/pytest-k8sha.yml
   inputs:
     package: {package}
     tests: {tests}
 """
+
+GITLAB_LINT = "    lint: {lint}\n"
 
 SYSTEMS = {
     "github": (GITHUB, Path(".github", "workflows", "cluster.yml"), "action.yml", ".github/actions/pytest-k8sha/"),
@@ -84,7 +100,8 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
     """Write a first test for the repository in FOLDER, and its CI workflow.
 
     The test applies the repository's manifests, kustomization or Helm chart (else the image of its Dockerfile), waits
-    until the workloads are ready, and sends the requests of their probes. Existing files are not changed.
+    until the workloads are ready, and sends the requests of their probes. Another job lints the manifests, and fails
+    only on what is broken. Existing files are not changed.
     """
     from pytest_k8sha.cli.repository import Repository, chosen_source
 
@@ -100,7 +117,7 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
     requirement = package or _installed()
     system = ci or _detect_ci(folder)
     if system in SYSTEMS and requirement:
-        files |= _workflow(system, requirement)
+        files |= _workflow(system, requirement, _lint_arguments([*repository.sources, applied or ()]))
         if re.fullmatch(r"pytest[-_.]k8sha(\[.*\])?\s*([=<>~!].*)?", requirement, re.IGNORECASE):
             notes.append("warning: pytest-k8sha is not on PyPI; CI must use only your own index (PIP_INDEX_URL)")
     elif system in SYSTEMS:
@@ -144,11 +161,19 @@ def _joined(paths: Paths) -> str:
     return " + ".join(map(str, paths))
 
 
-def _workflow(system: str, requirement: str) -> Mapping[Path, str]:
+def _lint_arguments(sources: list[Paths]) -> str:
+    """Names the top-level files and folders with manifests. CI splits the arguments at spaces. Empty without any."""
+    names = sorted({(*path.parts, ".")[0] for paths in sources for path in paths} - {".."})
+    is_plain = all(re.fullmatch(r"\w[\w.-]*", name) for name in names)
+    return f"{' '.join(names) if is_plain else '.'} --fail-on broken" if names else ""
+
+
+def _workflow(system: str, requirement: str, lint: str) -> Mapping[Path, str]:
     """Returns the workflow, and this version of the action or template that it uses."""
     text, path, template, folder = SYSTEMS[system]
     used = bundled(*template.split("/"))
-    workflow = text.format(package=json.dumps(requirement), tests=TESTS.as_posix())
+    text += {"github": GITHUB_LINT, "gitlab": GITLAB_LINT}[system] if lint else ""
+    workflow = text.format(package=json.dumps(requirement), tests=TESTS.as_posix(), lint=json.dumps(lint))
     return {path: workflow, Path(folder) / used.name: used.read_text()}
 
 

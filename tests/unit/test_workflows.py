@@ -26,7 +26,7 @@ ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
 HEADER, TEMPLATE = yaml.safe_load_all((ROOT / "templates" / "pytest-k8sha.yml").read_text())
 JOB = TEMPLATE["pytest-k8sha"]
 
-PROVIDE, INSTALL, TEST, NIGHTLY, SHOW = (step["run"] for step in ACTION["runs"]["steps"] if "run" in step)
+PROVIDE, INSTALL, LINT, TEST, NIGHTLY, SHOW = (step["run"] for step in ACTION["runs"]["steps"] if "run" in step)
 
 RECORDER = """#!/bin/sh
 echo "$(basename "$0") $*" >> "$HOME/calls"
@@ -173,6 +173,28 @@ def test_the_nightly_step_has_the_kubeconfig_only_while_it_runs(job: Job) -> Non
     assert re.fullmatch(r"nightly --out k8sha-out --link \S+ --cluster prod=context", arguments)
     assert listing.startswith("-rw-------")
     assert not Path(listing.split()[-1]).exists()
+
+
+def test_the_lint_job_of_init_fails_only_on_what_is_broken(job: Job, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With the arguments that `k8sha init` writes, on GitHub and GitLab. It needs no kind, and actionlint accepts it."""
+    monkeypatch.chdir(job.checkout)
+    Path("k8s").mkdir()
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}
+    spec = {"selector": {"matchLabels": {"app": "web"}}, "template": template}
+    web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+    Path("k8s/web.yaml").write_text(yaml.safe_dump(web))
+    for system in ("github", "gitlab"):
+        assert CliRunner().invoke(app, ["init", "--package", "shop.whl", "--ci", system]).exit_code == 0
+    arguments = yaml.safe_load(Path(".github/workflows/cluster.yml").read_text())["jobs"]["lint"]["steps"][-1]["with"]
+    assert yaml.safe_load(Path(".gitlab-ci.yml").read_text())["include"][0]["inputs"]["lint"] == arguments["lint"]
+    assert LINT in TEMPLATE["k8sha-lint"]["script"]
+    env = {"LINT": arguments["lint"], "PYTHONPATH": str(ROOT)}
+    assert job.run(LINT, **env).code == 0
+    Path("k8s/web.yaml").write_text(yaml.safe_dump({**web, "apiVersion": "apps/v1beta1"}))
+    assert job.run(LINT, **env).code == 1
+    assert all("inputs.lint == ''" in step["if"] for step in ACTION["runs"]["steps"] if "kind" in step["name"])
+    checked = lint(job.checkout)
+    assert checked.code == 0, checked.stdout
 
 
 def test_gitlab_runs_the_same_lines() -> None:

@@ -26,32 +26,32 @@ def lines(result: Result) -> Iterator[str]:
         for remedy, alike in groupby(findings, remedy_line):
             yield from dict.fromkeys(map(str, alike))
             yield remedy
-    others = [finding for finding in result.findings if not result.fails(finding) and not finding.is_unchecked]
-    shown = ranked(finding for finding in others if finding.new is not False or finding.broken)
-    for item, (first, *rest) in [(item, found) for item, found in shown if found and not item.minor][:OTHERS]:
+    passing = [finding for finding in result.findings if not result.fails(finding) and not finding.is_unchecked]
+    shown = ranked(finding for finding in passing if finding.new is not False or finding.broken)
+    for item, (first, *rest) in [(item, group) for item, group in shown if group and not item.minor][:OTHERS]:
         where = f"{first.path}:{first.line}" if first.line else first.path
         if first.outcome and rest:
             yield f"also: {item.title} ({item.cause}, first in {where})"
         else:
-            more = f" (and {len(rest)} more)" if rest else ""
-            yield f"also: {where}: {first.rule.id} {first.field and f'{first.field}: '}{first.message}{more}"
+            count = f" (and {len(rest)} more)" if rest else ""
+            yield f"also: {where}: {first.rule.id} {first.field and f'{first.field}: '}{first.message}{count}"
     yield from result.notes
     yield from _not_checked(result)
     kind = "new " * result.compared + ("error" if result.fail_on == "error" else "broken finding")
     verdict = f"failed: {plural(len(failing), kind)}" if failing else f"no {kind}s"
     counts = [f"{verdict} in {plural(result.objects, 'object')}"]
     counts += [f"{len(result.accepted):,} accepted by exceptions"] if result.accepted else []
-    if others:
-        counts.append(f"{plural(len(others), 'other finding')}, which `k8sha lint` lists with only the paths")
+    if passing:
+        counts.append(f"{plural(len(passing), 'other finding')}, which `k8sha lint` lists with only the paths")
     yield "; ".join(counts)
 
 
 def _not_checked(result: Result) -> Iterator[str]:
     """Names the manifests that were not read, and counts the rest. Files of other programs are left out."""
-    named = result.unread
+    unread = result.unread
     ignored = {skipped.NOT_A_MANIFEST, skipped.FIELDS_ONLY}
-    counts = Counter(e.type for e in result.skipped if e.name not in named and e.reason not in ignored)
-    parts = [f"{listed(sorted(named))} (not read or rendered)"] if named else []
+    counts = Counter(e.type for e in result.skipped if e.name not in unread and e.reason not in ignored)
+    parts = [f"{listed(sorted(unread))} (not read or rendered)"] if unread else []
     parts += [plural(count, name) for name, count in counts.items()]
     parts += [plural(len(result.unknown), "unknown result")] if result.unknown else []
     if parts:

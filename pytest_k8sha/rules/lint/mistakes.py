@@ -38,6 +38,7 @@ IGNORED = Rule(
     "A setting that the system ignores",
     "The system starts without an error, and runs with its defaults.",
     "put the setting where the system reads it",
+    not_broken=("unknown-setting", "removed-setting"),
 )
 DATA_DIRECTORY = Rule(
     "LNT-015",

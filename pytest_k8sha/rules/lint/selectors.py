@@ -26,23 +26,23 @@ def rated(finding: Finding, manifest: Manifest, applied: ManifestSet) -> Finding
     labels. Otherwise it is a warning."""
     spec, indexes = manifest.data["spec"], applied.inventory.indexes
     selector = spec.get("podSelector") or spec.get("selector") or {}
-    wanted = dict(selector if manifest.kind == "Service" else selector.get("matchLabels") or {})
+    required = dict(selector if manifest.kind == "Service" else selector.get("matchLabels") or {})
     for term in () if manifest.kind == "Service" else selector.get("matchExpressions") or ():
-        wanted |= {term["key"]: term["values"][0]} if term["operator"] == "In" and term.get("values") else {}
+        required |= {term["key"]: term["values"][0]} if term["operator"] == "In" and term.get("values") else {}
     pods = [(workload.name, workload.labels) for workload in indexes.workloads[manifest.namespace][:_COMPARED]]
     pods += [(pod["metadata"]["name"], labels_of(pod)) for pod in indexes.pods[manifest.namespace][:_COMPARED]]
     name = _SUFFIX.sub("", manifest.name)
-    if any(_SUFFIX.sub("", other) == name or _nearly_has(labels, wanted) for other, labels in pods):
+    if any(_SUFFIX.sub("", other) == name or _nearly_has(labels, required) for other, labels in pods):
         return finding
     return replace(finding, severity="warning", seen=f"{finding.seen}; its pods may be deployed from elsewhere")
 
 
-def _nearly_has(labels: Mapping[str, str], wanted: Mapping[str, str]) -> bool:
+def _nearly_has(labels: Mapping[str, str], required: Mapping[str, str]) -> bool:
     """Whether some value is there, perhaps misspelt or under another key, and no key has a quite different value."""
-    if any(key in labels and not _is_close(value, labels[key]) for key, value in wanted.items()):
+    if any(key in labels and not _is_close(value, labels[key]) for key, value in required.items()):
         return False
-    return any(_is_close(value, other) for value in wanted.values() for other in labels.values())
+    return any(_is_close(value, other) for value in required.values() for other in labels.values())
 
 
-def _is_close(one: str, other: str) -> bool:
-    return bool(get_close_matches(_SUFFIX.sub("", one.lower()), [_SUFFIX.sub("", other.lower())], cutoff=0.75))
+def _is_close(value: str, other: str) -> bool:
+    return bool(get_close_matches(_SUFFIX.sub("", value.lower()), [_SUFFIX.sub("", other.lower())], cutoff=0.75))

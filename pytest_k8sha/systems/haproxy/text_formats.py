@@ -24,6 +24,7 @@ BACKENDS = Rule(
     "A load balancer that cannot tell healthy servers from failed ones",
     "A share of all requests fails for as long as one server is down.",
     "list every server, and check /readyz",
+    not_broken=("no-health-check",),
 )
 
 API_PORT = ":6443"

@@ -17,7 +17,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects
 
 OPEN_ACCESS = Rule(
-    "LNT-035", "warning", "An access policy that does not protect", "Unwanted requests pass.", "correct the policy"
+    "LNT-035",
+    "warning",
+    "An access policy that does not protect",
+    "Unwanted requests pass.",
+    "correct the policy",
+    not_broken=("mesh-wide-allow", "token-not-required"),
 )
 
 _PRINCIPAL = re.compile(r"([^/*]+)/ns/([^/*]+)/sa/[^/]+")

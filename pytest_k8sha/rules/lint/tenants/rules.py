@@ -10,6 +10,7 @@ WIDE_ROLE = Rule(
     "A role that gives its users more than it seems to",
     "Its users can read Secrets, act as a more privileged account, or lift the limits of their namespace.",
     "list the resources and verbs that the users need",
+    not_broken=("all-users-own", "reads-secrets"),
 )
 POLICY_NOT_LOADED = Rule(
     "LNT-086",
