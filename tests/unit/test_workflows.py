@@ -176,7 +176,7 @@ def test_the_nightly_step_has_the_kubeconfig_only_while_it_runs(job: Job) -> Non
 
 
 def test_the_lint_job_of_init_fails_only_on_what_is_broken(job: Job, monkeypatch: pytest.MonkeyPatch) -> None:
-    """With the arguments that `k8sha init` writes, on GitHub and GitLab. It needs no kind, and actionlint accepts it."""
+    """With the arguments that `k8sha init` writes, on GitHub and GitLab. It needs no kind."""
     monkeypatch.chdir(job.checkout)
     Path("k8s").mkdir()
     template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}

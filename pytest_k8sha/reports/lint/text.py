@@ -13,6 +13,7 @@ from pytest_k8sha.rules.lint import skipped
 from pytest_k8sha.rules.lint.engine.output import remedy_line
 
 if TYPE_CHECKING:
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.linter import Result
 
 OTHERS = 3
@@ -27,14 +28,14 @@ def lines(result: Result) -> Iterator[str]:
             yield from dict.fromkeys(map(str, alike))
             yield remedy
     passing = [finding for finding in result.findings if not result.fails(finding) and not finding.is_unchecked]
-    shown = ranked(finding for finding in passing if finding.new is not False or finding.broken)
-    for item, (first, *rest) in [(item, group) for item, group in shown if group and not item.minor][:OTHERS]:
+    by_cause: dict[str, list[LintFinding]] = {}
+    for item, group in ranked(finding for finding in passing if finding.new is not False or finding.broken):
+        if group and not item.minor:
+            by_cause.setdefault(item.cause, []).extend(group)
+    for cause, (first, *rest) in list(by_cause.items())[:OTHERS]:
+        count = len({finding.object or finding.path for finding in rest} - {first.object or first.path})
         where = f"{first.path}:{first.line}" if first.line else first.path
-        if first.outcome and rest:
-            yield f"also: {item.title} ({item.cause}, first in {where})"
-        else:
-            count = f" (and {len(rest)} more)" if rest else ""
-            yield f"also: {where}: {first.rule.id} {first.field and f'{first.field}: '}{first.message}{count}"
+        yield f"also: {where}: {first.rule.id} {first.message} ({cause}{f', and {count} more' if count else ''})"
     yield from result.notes
     yield from _not_checked(result)
     kind = "new " * result.compared + ("error" if result.fail_on == "error" else "broken finding")

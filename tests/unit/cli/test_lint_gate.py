@@ -95,7 +95,8 @@ def test_an_entry_point_comes_before_another_workload() -> None:
     store[1]["spec"]["type"] = "LoadBalancer"
     write("app.yaml", *workload("api"), *store)
     output = k8sha("lint", ".", *BROKEN)
-    assert output.index("shop/store") < output.index("shop/api")
+    assert "shop/store" in output
+    assert "shop/api" not in output
 
 
 @pytest.mark.parametrize(
