@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.extension import FieldPath
+from pytest_k8sha.systems.argo_workflows import GROUP, KINDS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+    from pytest_k8sha.extension import Object, Scope
 
 
 def spec_of(obj: Object) -> tuple[Object, FieldPath]:
@@ -40,3 +41,26 @@ def target(reference: Object, namespace: str) -> tuple[str, str, str]:
     if reference.get("clusterScope"):
         return "ClusterWorkflowTemplate", reference["name"], ""
     return "WorkflowTemplate", reference["name"], namespace
+
+
+def always_has(obj: Object, scope: Scope, has: Callable[[Object], object]) -> bool:
+    """Whether each workflow that runs a definition has a setting. A template gets those of the workflows that call
+    it; one that nothing in ``scope`` calls is submitted as it is."""
+    pending, seen = [obj], {id(obj)}
+    for current in pending:
+        if has(spec_of(current)[0]):
+            continue
+        callers = [other for kind in KINDS for other in scope.objects(GROUP, kind) if _calls(other, current)]
+        if not callers:
+            return False
+        pending += [caller for caller in callers if id(caller) not in seen]
+        seen.update(map(id, callers))
+    return True
+
+
+def _calls(caller: Object, obj: Object) -> bool:
+    references = [call.get("templateRef") for template, at in templates(caller) for call, _ in calls(template, at)]
+    references.append(spec_of(caller)[0].get("workflowTemplateRef"))
+    namespace = obj["metadata"].get("namespace", "")
+    targets = (target(r, caller["metadata"].get("namespace", namespace)) for r in references if r)
+    return caller is not obj and (obj["kind"], obj["metadata"].get("name"), namespace) in targets

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule
 from pytest_k8sha.rules.lint.containers import kubectl, shell
-from pytest_k8sha.rules.lint.containers.pods import SHELLS, Script, script_of
-from pytest_k8sha.rules.lint.containers.scripts import option_state
+from pytest_k8sha.rules.lint.containers.backups import may_be_on
+from pytest_k8sha.rules.lint.containers.pods import Script, script_of
 from pytest_k8sha.systems.argo_workflows import definitions
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ _CHANGES = frozenset({"apply", "delete", "drain", "patch", "rollout", "scale"})
 
 
 def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = definitions.spec_of(obj)
+    _, at = definitions.spec_of(obj)
     changes, empty_checks = False, list[tuple[str, FieldPath]]()
     for template, location in definitions.templates(obj):
         if (script := _script(template, location)) is None:
@@ -48,14 +48,16 @@ def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
         calls = [call for call in script.runs("kubectl") if "version" not in call.argv]
         if calls and not re.search(r"(?i)kubeconfig|--context|--token", str(template)):
             changes |= any(_CHANGES & {*call.argv} for call in calls)
-            yield from _access(script, template, spec, scope)
+            yield from _access(script, template, scope)
     for name, location in empty_checks if changes else ():
         message = f"template {name} only prints text, so it succeeds whatever the state of the service is"
         yield INEFFECTIVE.failed("checks-nothing", location, message, "request the service with curl --fail")
-    if changes and not (spec.get("onExit") or spec.get("hooks")):
+    if changes and not definitions.always_has(obj, scope, lambda spec: spec.get("onExit") or spec.get("hooks")):
         message = "it changes workloads and has no exit handler, so no notification is sent when a step fails"
         yield INEFFECTIVE.failed("no-exit-handler", at, message, "add onExit with a notification", "note")
-    if changes and "activeDeadlineSeconds" not in str(spec) and "'timeout'" not in str(spec):
+    if changes and not definitions.always_has(
+        obj, scope, lambda spec: re.search("activeDeadline|'timeout'", str(spec))
+    ):
         message = "it changes workloads and has no deadline, so a step whose pod cannot start waits forever"
         yield INEFFECTIVE.failed("no-deadline", at, message, "set activeDeadlineSeconds below the RTO", "note")
     if changes and obj["kind"] == "Workflow" and "generateName" not in obj["metadata"]:
@@ -67,7 +69,7 @@ def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
 def _script(template: Object, at: FieldPath) -> Script | None:
     if source := template.get("script"):
         program, *options = source.get("command") or [""]
-        if (name := program.rpartition("/")[2]) not in SHELLS or not (text := source.get("source")):
+        if (name := program.rpartition("/")[2]) not in shell.SHELLS or not (text := source.get("source")):
             return None
         return Script("script", at / "script" / "source", shell.parse(text) or (), name, options, text)
     container = template.get("container") or {}
@@ -78,23 +80,33 @@ def _script(template: Object, at: FieldPath) -> Script | None:
 
 
 def _only_prints(script: Script) -> bool:
-    return bool(script.commands) and all(c.program in {"echo", "printf"} and not c.output for c in script.commands)
+    shells = {command.shell for command in script.commands}
+    commands = [command for command in script.commands if command.program not in {"", "set"} and command not in shells]
+    return bool(commands) and all(c.program in {"echo", "printf"} and not c.writer.output for c in commands)
+
+
+def _always_runs(command: shell.Command) -> bool:
+    return all(keyword == "{" for keyword, _ in command.blocks)
 
 
 def _ignored_failures(script: Script, name: str) -> Iterator[Finding]:
     """Without ``set -e``, the exit code of a script is that of its last command."""
-    options = (script.options, *(command.argv[1:] for command in script.runs("set")))
-    if any(option_state(arguments, "e", "errexit") for arguments in options) or script.is_open:
+    last = next((command for command in reversed(script.commands) if command.arguments), None)
+    if not last or last.program not in {"echo", "printf"} or last.before in {"&&", "||"} or not _always_runs(last):
         return
-    if not script.commands or script.commands[-1].program != "echo" or script.commands[-1].before in {"&&", "||"}:
-        return
-    if "$?" in script.text or script.runs("exit", "trap"):
+    if (
+        may_be_on(script, last, "e", "errexit")
+        or script.is_open
+        or "$?" in script.text
+        or script.runs("exit", "return", "trap")
+    ):
         return
     for command in script.runs("kubectl", "curl"):
         arguments = set(command.argv)
         verifies = command.program == "kubectl" and arguments & {"wait", "status"}
-        matters = arguments & (_CHANGES if command.program == "kubectl" else {"--fail", "-f", "-sf"})
-        is_tested = command.keyword or command.operator != ";" or any(k in {"$(", "{"} for k, _ in command.blocks)
+        matters = arguments & _CHANGES if command.program == "kubectl" else command.has_flag("f", "--fail")
+        is_tested = command.keyword or command.operator != ";" or any(k == "$(" for k, _ in command.blocks)
+        is_tested = is_tested or (command.end and (command.end.keyword or command.end.operator != ";"))
         if not is_tested and (verifies or matters):
             message = f"template {name} succeeds even if {command.program} fails, because its script ends with echo"
             severity: Severity = "error" if verifies else "warning"
@@ -102,12 +114,13 @@ def _ignored_failures(script: Script, name: str) -> Iterator[Finding]:
             return
 
 
-def _access(script: Script, template: Object, spec: Object, scope: Scope) -> Iterator[Finding]:
+def _access(script: Script, template: Object, scope: Scope) -> Iterator[Finding]:
     calls, obj = script.runs("kubectl"), script.location.obj
     at, namespace = script.at(calls[0]), obj["metadata"].get("namespace", "")
     bindings = (*scope.objects(kubectl.RBAC, "RoleBinding"), *scope.objects(kubectl.RBAC, "ClusterRoleBinding"))
     is_bound = any(subject["name"] == "default" for binding in bindings for subject in binding.get("subjects") or [])
-    if not (template.get("serviceAccountName") or spec.get("serviceAccountName") or is_bound):
+    has_account = definitions.always_has(obj, scope, lambda spec: spec.get("serviceAccountName"))
+    if not (template.get("serviceAccountName") or has_account or is_bound):
         yield INEFFECTIVE.failed(
             "default-service-account",
             at,

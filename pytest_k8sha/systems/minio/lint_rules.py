@@ -42,12 +42,13 @@ def _tenant(tenant: Object, _: Scope) -> Iterator[Finding]:
 @lint_rule(DATA_DIRECTORY, REPLICATION, MEMBERS, images=_SERVER.repositories)
 def _servers(container: Container) -> Iterator[Finding]:
     pod, at = container.pod, container.location / ("args" if "args" in container.spec else "command")
-    line = " ".join([*container.argv, container.constants.get("MINIO_VOLUMES", "")])
+    line = " ".join(
+        [*(argument for argument, _ in container.command_line), container.constants.get("MINIO_VOLUMES", "")]
+    )
     if "server" not in " ".join(container.argv).split() or container.may_import("MINIO_VOLUMES") or not pod.replicas:
         return
-    has_addresses = re.search(
-        r"://|\$|--config|MINIO_(VOLUMES|ARGS|ENDPOINTS|CONFIG)", " ".join([line, *container.env])
-    )
+    variables = [name for name in container.env if name != "MINIO_VOLUMES" or name not in container.constants]
+    has_addresses = re.search(r"://|\$|--config|MINIO_(VOLUMES|ARGS|ENDPOINTS|CONFIG)", " ".join([line, *variables]))
     if pod.replicas > 1 and not has_addresses:
         message = f"it has only local drives, so its {pod.replicas} pods are separate servers that do not share objects"
         remedy = f"in a new StatefulSet, name all servers: http://NAME-{{0...{pod.replicas - 1}}}.SERVICE/data"

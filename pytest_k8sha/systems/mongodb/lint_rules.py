@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Image, LintRules, lint_rule, value_at
 from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
-from pytest_k8sha.rules.lint.containers.shell import Command
+from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
 
@@ -26,14 +25,15 @@ def _lacks(container: Container) -> dict[str, str]:
 
 
 def _data_directory(container: Container) -> str | None:
-    command = Command(["mongod", *container.argv])
-    return None if re.search(r"--config| -f", " ".join(command.arguments)) else command.option("--dbpath") or "/data/db"
+    if found := setting(container, "dbpath"):
+        return found.value
+    return None if setting(container, "config", "f") else "/data/db"
 
 
 @lint_rule(MEMBERS, images=["mongo"])
 def _key_file(server: Container) -> Iterator[Finding]:
     """The files of a Secret belong to root, and the entrypoint runs the server as another user."""
-    path = Command(["mongod", *server.argv]).option("--keyFile") if server_of(server) else ""
+    path = found.value if server_of(server) and (found := setting(server, "keyFile")) else ""
     mount = server.mount_of(path) if path else None
     source = (mount.volume.get("secret") or mount.volume.get("configMap")) if mount else None
     if mount is None or not source or any("mode" in item for item in source.get("items") or []):

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_rule
-from pytest_k8sha.rules.lint.containers.servers import has_unseen_init_scripts
+from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
+from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, server_of
 
@@ -24,11 +25,14 @@ def _mysql_lacks(container: Container) -> dict[str, str]:
 
 def _data_directory(server: Container) -> str | None:
     has_unseen_options = any(mount.path.startswith("/etc/my") for mount in server.unseen_mounts)
-    return None if "datadir" in server.pod.text or has_unseen_options else "/var/lib/mysql"
+    if has_unseen_options or server.pod.text.count("datadir") > 1:
+        return None
+    found = setting(server, "datadir", files=[file for file in server.files if file.path.startswith("/etc/my")])
+    return found.value if found else None if "datadir" in server.pod.text else "/var/lib/mysql"
 
 
 def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:
-    line = " ".join(argv)
+    line = re.sub(r"(?i)--skip-\S+|--\S+=(0|off|false)\b", "", " ".join(argv).replace("_", "-"))
     if re.search(r"--defaults-|--no-data| -d\b", line):
         return
     if not re.search(r"--single-transaction|--lock-all-tables|--(master|source)-data| -x\b", line):
@@ -47,26 +51,29 @@ def _replicas(server: Container) -> Iterator[Finding]:
         message = f"{tool.image} has XtraBackup 2, which cannot copy {server.image}"
         remedy = "use the XtraBackup of the server's release series, or the clone plugin"
         yield VERSIONS.failed("old-xtrabackup", tool.location / "image", message, remedy)
+    init_files = [file for file in server.files if file.path.startswith(INIT_SCRIPTS)]
+    statements = [  # the text, its location, and whether it runs only at the first start
+        (line, file.location.at_line(n), True) for file in init_files for n, line in enumerate(file.code.split("\n"))
+    ]
     for script in (script for container in pod.containers for script in container.scripts):
-        for command in script.commands:
-            if not (source := re.search(r"(MASTER|SOURCE)_HOST *=", " ".join(command.arguments).upper())):
-                continue
-            is_secure = re.search(r"(?i)_PUBLIC_KEY|(MASTER|SOURCE)_SSL|native.password", pod.text + pod.scope.job_text)
-            if is_mysql_8 and not (is_secure or has_unseen_init_scripts(server) or server.unseen_mounts):
-                message = "without TLS or the source's public key, caching_sha2_password refuses the replica's login"
-                remedy = f"add GET_{source[1]}_PUBLIC_KEY=1 to the statement"
-                yield REPLICATION.failed("no-public-key", script.at(command), message, remedy)
-            tests_file = any({"-f", "-e"} & {*test.argv} for test in script.runs("[", "[["))
-            if command.blocks and tests_file and len(re.findall(r"(?i)START (?:SLAVE|REPLICA)", pod.text)) == 1:
-                yield from _not_resumed(server)
-
-
-def _not_resumed(server: Container) -> Iterator[Finding]:
-    for file in (file for container in server.pod.containers for file in container.files):
-        if match := re.search(r"(?im)^ *(skip.(?:slave|replica).start) *(= *(on|1|true) *)?$", file.code):
-            at = file.location.at_line(file.code.count("\n", 0, match.start()))
-            message = f"{match[1]} stops replication at each restart, and {server.pod.name} starts it only once"
-            yield REPLICATION.failed("not-resumed", at, message, f"remove {match[1]}")
+        tests_file = any({"-f", "-e", "-s"} & {*command.condition} for command in script.commands)
+        for c in script.commands:
+            is_conditional = c.before in {"&&", "||"} or any(keyword != "{" for keyword, _ in c.blocks)
+            statements.append((" ".join([*c.arguments, c.input]), script.at(c), tests_file and is_conditional))
+    for text, at, is_once in statements:
+        if not (source := re.search(r"(MASTER|SOURCE)_HOST *=", text.upper())):
+            continue
+        is_secure = re.search(r"(?i)PUBLIC.KEY|(MASTER|SOURCE)_SSL|native.password", pod.text + pod.scope.job_text)
+        if is_mysql_8 and not (is_secure or has_unseen_init_scripts(server) or server.unseen_mounts):
+            message = "without TLS or the source's public key, caching_sha2_password refuses the replica's login"
+            remedy = f"add GET_{source[1]}_PUBLIC_KEY=1 to the statement"
+            yield REPLICATION.failed("no-public-key", at, message, remedy)
+        if is_once and len(re.findall(r"(?i)START\s+(?:SLAVE|REPLICA)\b", pod.text)) == 1:
+            files = [file for container in pod.containers for file in container.files]  # one may copy them
+            names = [f"{prefix}skip-{role}-start" for prefix in ("", "loose-") for role in ("slave", "replica")]
+            if (skip := setting(server, *names, files=files)) and skip.is_on:
+                message = f"{skip.name} stops replication at each restart, and {pod.name} starts it only once"
+                yield REPLICATION.failed("not-resumed", skip.at, message, f"remove {skip.name}")
 
 
 _SERVER = Server(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import Image, LintRules, lint_rule
 from pytest_k8sha.rules.lint.containers.pods import NEWEST
 from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
+from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
 
@@ -22,7 +23,11 @@ HOME = "/var/lib/postgresql"
 
 
 def _data_directory(server: Container) -> str | None:
-    if re.search(r"data.directory| -D", server.text) or ("config_file" in server.text and server.unseen_mounts):
+    if setting(server, "config_file") and server.unseen_mounts:
+        return None
+    if found := setting(server, "data_directory") or setting(server, "D"):
+        return found.value
+    if re.search(r"data.directory| -D", server.text):
         return None
     major = server.version[0] if server.version else NEWEST
     if major == NEWEST:

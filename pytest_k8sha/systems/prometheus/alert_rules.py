@@ -9,6 +9,7 @@ import promql_parser as ast
 
 from pytest_k8sha.systems.prometheus import exporters, promql, templates
 from pytest_k8sha.systems.prometheus.mistakes import ALWAYS, EMPTY_LABEL, NEVER, UNRELIABLE
+from pytest_k8sha.systems.prometheus.series import MIRRORED
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import FieldPath, Finding, Object
@@ -23,8 +24,11 @@ def mistakes_of(rule: Object, root: ast.Expr, series: Series, context: RuleConte
     root = promql.unwrap(root)
     yield from _always_fires(root, series, at / "expr")
     yield from _healthy_series(root, at / "expr")
-    if isinstance(root, ast.BinaryExpr) and isinstance(threshold := promql.unwrap(root.rhs), ast.NumberLiteral):
-        yield from _threshold(promql.unwrap(root.lhs), f"{root.op} {threshold.val:g}", context, at / "expr")
+    if isinstance(root, ast.BinaryExpr) and (operator := str(root.op)) in MIRRORED:
+        left, right = promql.unwrap(root.lhs), promql.unwrap(root.rhs)
+        for operand, comparison, threshold in ((left, operator, right), (right, MIRRORED[operator], left)):
+            if isinstance(threshold, ast.NumberLiteral):
+                yield from _threshold(operand, f"{comparison} {threshold.val:g}", context, at / "expr")
     for section in ("labels", "annotations"):
         for key, text in (rule.get(section) or {}).items():
             if dropped := [label for label in templates.printed_labels(str(text)) if series.lacks(label)]:

@@ -75,7 +75,7 @@ class Analysis:
             return Series()
         series = next((argument for argument in arguments if not argument.is_scalar), _NO_LABELS)
         if name in RATES:
-            self._check_counter(name, node.args[0])
+            self._check_counter(name, promql.unwrap(node.args[0]))
             series = replace(series, is_conditional=series.is_conditional and not _is_range(node.args[0]))
         elif name == "histogram_quantile":
             self._check_histogram(node, *arguments)
@@ -183,12 +183,13 @@ class Analysis:
         def is_compared(label: str) -> bool:
             return (label in labels) == is_on
 
-        self._check_partners(str(node.op), left, right, is_compared)
+        named = frozenset(labels if is_on else ()) - {"__name__"}
+        self._check_partners(str(node.op), left.expecting(named), right.expecting(named), is_compared)
         many_side, one_side = (
             (right, left) if modifier and modifier.card == ast.VectorMatchCardinality.OneToMany else (left, right)
         )
         if modifier and modifier.group_labels is not None and str(node.op) not in {"and", "unless"}:
-            result = many_side.setting(modifier.group_labels)
+            result = many_side.setting(modifier.group_labels).dropping(filter(one_side.lacks, modifier.group_labels))
         else:
             result = many_side.keeping(labels) if is_on else many_side.dropping(labels)
         extra = [] if "uid" in labels else sorted(label for label in one_side.varying if not is_compared(label))
@@ -236,7 +237,7 @@ def _state_labels(node: ast.Expr) -> set[str]:
 
 def _is_range(node: ast.Expr) -> bool:
     """Whether it is a plain range of samples, as opposed to a subquery, which may filter them."""
-    return isinstance(node, ast.MatrixSelector)
+    return isinstance(promql.unwrap(node), ast.MatrixSelector)
 
 
 def _absent(argument: ast.Expr) -> Series:
@@ -258,7 +259,8 @@ def _aggregate(node: ast.AggregateExpr, series: Series) -> Series:
     if modifier and modifier.type == ast.AggModifierType.Without:
         series = series.dropping(modifier.labels)
     else:
-        series = series.keeping(modifier.labels if modifier else ())
+        labels = modifier.labels if modifier else []
+        series = series.keeping(labels).expecting({*labels} - {"__name__"})
     if operator == "count_values":
         series = series.setting([getattr(node.param, "val", "")])
     ranges = {

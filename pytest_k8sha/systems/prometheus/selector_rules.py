@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 
 _NAMES = re.compile(r"job|instance|cluster|namespace|pod|container|node|deployment|statefulset|phase|code|status")
 """Labels whose values never contain the characters of a pattern, unlike a path or a host."""
+_PATTERN = re.compile(r"^(?!(?:in|out)bound\|)[\w.(-]+(?:\|[\w.()-]+)+$|^\^.+\$$|^\d\.\.$|\[\w-\w\]|\\d|^[\w-]+-\*$")
+"""Alternatives, anchors and wildcards. Istio's names for Envoy's clusters have a ``|`` too."""
+_FREE_TEXT = re.compile(r"pattern|regex|match|query|path|route|handler|ur[il]|key|index|user|_id$")
 
 
 def series_of(selector: VectorSelector, recorded: Collection[str]) -> Series:
@@ -57,12 +60,14 @@ def mistakes_of(selector: VectorSelector, recorded: Collection[str], at: FieldPa
         shown = redact_text(value, "path") if "://" in value else value  # the instance of a probed endpoint
         text = f'{label}{operator}"{shown}"'
         is_name = bool(_NAMES.fullmatch(label))
-        if operator in {"=", "!="} and re.search(r"[*|]|\.\+|^\d\.\.$" if is_name else r"\.[*+]", value):
+        is_pattern = re.search(r"\.[*+]", value) or (_PATTERN.search(value) and not _FREE_TEXT.search(label))
+        if operator in {"=", "!="} and (is_pattern or (is_name and re.search(r"[*|]", value))):
             regex = re.sub(r"(?<![.\])])\*", ".*", shown)
             effect = "matches no series" if operator == "=" else "excludes no series"
             message = f"{text} {effect}: {operator} compares the text literally"
             remedy = f'write {label}{operator[0]}~"{regex}"'
-            yield NEVER.failed("pattern-in-equality", at, message, remedy, None if is_name else "warning")
+            is_certain = is_name or re.fullmatch(r"\([\w.-]+(\|[\w.-]+)+\)", value)
+            yield NEVER.failed("pattern-in-equality", at, message, remedy, None if is_certain else "warning")
         elif operator in {"=~", "!~"} and re.search(r"\w[-_]\*(?:$|\|)", value):
             message = f"{text} is a regular expression, in which * repeats only the character before it"
             remedy = 'write {}{}"{}"'.format(label, operator, re.sub(r"(?<=[-_])\*", ".*", shown))

@@ -51,6 +51,10 @@ class Series:
         rest = self._select(lambda label: label not in new)
         return replace(rest, only=only, dropped=self.dropped - new, unlikely=self.unlikely - new)
 
+    def expecting(self, labels: Iterable[str]) -> Series:
+        """A label that an expression names in ``by`` or ``on`` is probably present, unless something dropped it."""
+        return replace(self, likely=self.likely | {x for x in labels if not self.lacks(x) and x not in self.unlikely})
+
     def _select(self, keep: Callable[[str], bool]) -> Series:
         return replace(
             self,

@@ -58,9 +58,13 @@ def script_mistakes(script: Script) -> Iterator[Finding]:
     if not dumps or not script.shell or script.is_open:
         return
     verifies = _VERIFIES.search(script.text)
-    is_guarded = verifies or _may_be_on(script, "", "pipefail")
     for command, inner, _ in dumps:
-        if command.operator == "|" and command.next and not is_guarded:
+        is_checked = command.writer is not command and "$?" in script.text
+        if (
+            command.pipeline[1:]
+            and not (verifies or is_checked)
+            and not may_be_on(script, command.writer, "", "pipefail")
+        ):
             yield HIDDEN_FAILURE.failed(
                 "no-pipefail",
                 script.at(command),
@@ -70,7 +74,7 @@ def script_mistakes(script: Script) -> Iterator[Finding]:
                 + ("" if script.shell == "bash" else "; in an image based on Debian or Ubuntu, also run it with bash"),
             )
     steps = [(command, inner.program) for command, inner, _ in dumps]
-    uploads = [command for command in script.runs(*catalogue().uploads) if command.line >= dumps[0][0].line]
+    uploads = [c for c in script.commands[script.commands.index(dumps[0][0]) :] if c.program in catalogue().uploads]
     steps += [(command, command.program) for command in uploads if {"cp", "copy", "put", "sync"} & {*command.argv}]
     if not verifies and not re.search(r"\$\{?\?|\btrap\b", script.text):
         yield from next(([m] for command, name in steps if (m := _ignored_failure(script, command, name))), ())
@@ -81,8 +85,10 @@ def _is_options(argument: str) -> bool:
     return bool(re.match(r"(?i)\$[{(]?(?:@|\*|\w*(?:opt|arg|flag|param|extra))", argument))
 
 
-def _may_be_on(script: Script, letter: str, name: str) -> bool:
-    settings = [script.options, *(command.argv[1:] for command in script.runs("set"))]
+def may_be_on(script: Script, command: Command, letter: str, name: str) -> bool:
+    """Whether anything turns on an option in the shell that runs a command."""
+    settings = [other.argv[1:] for other in script.runs("set") if other.shell is command.shell]
+    settings.append(command.shell.argv[1:] if command.shell else list(script.options))
     return name in script.constants.get("SHELLOPTS", "") or any(option_state(s, letter, name) for s in settings)
 
 
@@ -97,14 +103,14 @@ def _ignored_failure(script: Script, command: Command, program: str) -> Finding 
     following = [later for later in rest if later.blocks == command.blocks[: len(later.blocks)]]
     if any(not later.arguments and not later.assignments and later.operator != ";" for later in following):
         return None  # the result of an enclosing group is used
-    if any(later.program in {"exit", "false"} and later.argv[1:] != ["0"] for later in rest):
+    if any(later.program in {"exit", "return", "false"} and later.argv[1:] != ["0"] for later in rest):
         return None
     statements = [later for later in following if later.program]
     if last.operator == "||" and last.next and last.next.program in _HARMLESS and last.next.operator == ";":
         cause, remedy = f"|| {last.next.program} discards its exit code", "exit with 1 after ||"
     elif last.operator != ";" or not statements:
         return None
-    elif not _may_be_on(script, "e", "errexit"):
+    elif not may_be_on(script, statements[0], "e", "errexit"):
         cause, remedy = "the script has no set -e", "start the script with set -e"
     elif first is not last:
         cause, remedy = "set -e does not apply to a command before &&", "put each command on its own line"
@@ -146,11 +152,12 @@ def backup_jobs(container: Container) -> Iterator[Finding]:
 
 
 def _not_kept(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Finding]:
-    path = script.resolve(command.pipeline[-1].output or command.option(*dump.output))
+    path = script.resolve(command.pipeline[-1].writer.output or command.option(*dump.output))
     directory = re.split(r"[$`]", path)[0]
     if not directory.startswith("/") or directory.startswith(("/dev/", "/proc/")) or script.is_open:
         return
-    if script.programs.difference(_LOCAL, catalogue().dumps):
+    shells = {other.shell for other in script.commands}
+    if {other.program for other in script.commands if other not in shells}.difference(_LOCAL, catalogue().dumps):
         return
     if any(sleep.line >= command.line for sleep in script.runs("sleep")):  # it may wait for kubectl cp
         return

@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.containers.pods import SHELLS, Container, Script
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import Rule
 from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
@@ -14,6 +13,7 @@ from pytest_k8sha.rules.lint.system_rules import image_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
 
 BLIND_CHECK = Rule(
@@ -24,9 +24,9 @@ BLIND_CHECK = Rule(
     "make the script exit with an error when a check fails",
 )
 
-_ESCAPED_LIST = re.compile(r"^[ \t]*for \w+ in (\\\$\{?\w+)", re.MULTILINE)
-_ESCAPED_TEST = re.compile(r"^[ \t]*(?:if|while|until) \[\[? +(\\\$[?\w]+) +-(?:eq|ne|gt|ge|lt|le) ", re.MULTILINE)
+_NUMERIC = frozenset({"-eq", "-ne", "-gt", "-ge", "-lt", "-le"})
 _API_HEALTH = re.compile(r":6443/(?:healthz|livez|readyz)$")
+_PLAIN_MATCH = re.compile(r"-[qsiFEe]+|--(quiet|silent|ignore-case|fixed-strings)")
 _PRINTS = frozenset({"echo", "printf", "true", ":"})
 
 
@@ -35,17 +35,23 @@ def escaped_variables(container: Container) -> Iterator[Finding]:
     """``\\$NAME`` is left over from a here-document that once wrote the manifest. A script that passes text to another
     shell needs such escapes."""
     for script in container.scripts:
-        if "\\$" not in script.text or "<<" in script.text or script.is_open or script.runs("ssh", "su", *SHELLS):
+        if "\\$" not in script.text or "<<" in script.text or script.is_open or script.runs("ssh", "su"):
             continue
-        lines = {command.line for command in script.commands}
-        for pattern, effect in ((_ESCAPED_LIST, "the loop runs once, on"), (_ESCAPED_TEST, "the test fails on")):
-            for match in pattern.finditer(script.text):
-                line = script.text.count("\n", 0, match.start())
-                if lines & {line, line + 1}:  # otherwise the line is inside a string
+        for command in script.commands:
+            if command.program == "for":
+                operands, effect = command.argv[3:4], "the loop runs once, on"
+            else:
+                operands, effect = (
+                    command.condition[:1] if _NUMERIC & {*command.condition[1:2]} else [],
+                    "the test fails on",
+                )
+            for text in operands:
+                match = re.match(r"\$\{?([?\w]+)", text)
+                if match and not command.shell and f"\\{text}" in "".join(script.text.split("\n")[command.line :][:1]):
                     yield NOT_EXPANDED.failed(
-                        f"escaped-variable:{match[1][2:].lstrip('{')}",
-                        script.location.at_line(line),
-                        f"a backslash keeps the shell from expanding {match[1][1:]}, so {effect} that text",
+                        f"escaped-variable:{match[1]}",
+                        script.at(command),
+                        f"a backslash keeps the shell from expanding {text}, so {effect} that text",
                         "remove the backslash before each $ of the script",
                     )
 
@@ -55,7 +61,7 @@ def lost_statuses(container: Container) -> Iterator[Finding]:
     """``$?`` is tested after a command that always succeeds."""
     for script in container.scripts:
         for index, command in enumerate(script.commands):
-            if command.keyword == "if" and command.program in {"[", "[[", "test"} and "$?" in command.argv:
+            if {"$?", "${?}"} & {*command.condition} and command.before == ";" and command.keyword != "elif":
                 previous = next((c for c in reversed(script.commands[:index]) if c.arguments or c.assignments), None)
                 if previous and _hides_failure(previous, script.commands[index - 1]):
                     yield BLIND_CHECK.failed(
@@ -90,8 +96,8 @@ def misleading_requests(container: Container) -> Iterator[Finding]:
 def _matches_any_body(script: Script, curl: Command) -> Iterator[Finding]:
     """An unhealthy API server lists each of its checks, and most lines of that list end in ``ok``."""
     grep = curl.pipeline[-1]
-    fails = any(re.fullmatch(r"-[a-zA-Z]*f[a-zA-Z]*|--fail", argument) for argument in curl.argv)
-    is_loose = grep.program == "grep" and grep.argv[1:] in (["ok"], ["-q", "ok"])
+    fails = curl.has_flag("f", "--fail", "--fail-with-body")
+    is_loose = grep.program == "grep" and [a for a in grep.argv[1:] if not _PLAIN_MATCH.fullmatch(a)] == ["ok"]
     if is_loose and not fails and len(curl.pipeline) == 2 and any(map(_API_HEALTH.search, curl.argv)):
         yield BLIND_CHECK.failed(
             "matches-unhealthy-response",

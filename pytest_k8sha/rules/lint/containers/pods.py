@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.rules.lint.containers import shell
+from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 if TYPE_CHECKING:
@@ -25,7 +26,6 @@ TEMPLATES = {
 }
 """The path of the pod template, by API group and kind."""
 
-SHELLS = frozenset({"sh", "bash", "ash", "dash", "ksh", "zsh"})
 PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
 NEWEST = 9999
 """Stands for the part of a version that a tag such as ``8.0`` or ``latest`` leaves open."""
@@ -193,27 +193,29 @@ class Script:
         return text
 
 
-def script_of(argv: Sequence[str], locations: Sequence[FieldPath], role: str, files: Sequence[File] = ()) -> Script:
+def script_of(
+    argv: Sequence[str],
+    locations: Sequence[FieldPath],
+    role: str,
+    files: Sequence[File] = (),
+    environment: tuple[tuple[str, str], ...] = (),
+) -> Script:
     """Returns what a command line runs. ``locations`` has the location of each argument."""
     arguments = shell.unwrap(list(argv))
-    program, index, options = arguments[0].rpartition("/")[2] if arguments else "", 0, list[str]()
-    if program in SHELLS:
-        index = 1
-        while index < len(arguments) and (
-            arguments[index][:1] in {"-", "+"} or re.fullmatch(r"[-+]\w*o", options[-1] if options else "")
-        ):
-            options.append(arguments[index])
-            index += 1
+    program = arguments[0].rpartition("/")[2] if arguments else ""
+    options, is_inline = shell.shell_options(arguments) if program in SHELLS else ([], False)
+    index = len(options) + (program in SHELLS)
     operand = arguments[index] if index < len(arguments) else ""
-    if any(re.fullmatch(r"-\w*c\w*", option) for option in options) and operand:
-        location = locations[len(argv) - len(arguments) + index]
-        return Script(role, location, shell.parse(operand) or (), program, options, _COMMENT.sub("", operand))
-    if file := next((file for file in files if file.path == operand), None):
-        shebang = re.match(r"#! ?(?:\S*/env )?(?:\S*/)?(\w+)(.*)", file.text)
-        if program not in SHELLS and shebang:
+    if is_inline and not any(file.path == operand.strip().removeprefix("exec ") for file in files):
+        location, commands = locations[len(argv) - len(arguments) + index], shell.parse(operand, environment)
+        return Script(role, location, commands or (), program, options, _COMMENT.sub("", operand))
+    if file := next((file for file in files if file.path == operand.strip().removeprefix("exec ")), None):
+        shebang = re.match(r"#! ?(?:\S*/env (?:-S )?)?(?:\S*/)?(\w+)(.*)", file.text)
+        if (is_inline or program not in SHELLS) and shebang:
             program, options = shebang[1], shebang[2].split()
         if program in SHELLS:
-            return Script(role, file.location, shell.parse(file.text) or (), program, options, file.code, is_file=True)
+            commands = shell.parse(file.text, environment)
+            return Script(role, file.location, commands or (), program, options, file.code, is_file=True)
     return Script(role, locations[0], [shell.Command(list(argv))])
 
 
@@ -315,16 +317,26 @@ class Container:
     @cached_property
     def scripts(self) -> list[Script]:
         """What its command, probes and hooks run."""
-        scripts = []
-        if self.argv:
-            locations = [
-                self.location / key / i for key in ("command", "args") for i in range(len(self.spec.get(key) or []))
-            ]
-            scripts.append(self._script(self.argv, locations, "command"))
+        scripts = [self._script(self.argv, self._locations, "command")] if self.argv else []
         for path, argv in self.handlers.items():
             location = FieldPath(self.pod.owner, (*self.location.path, *path, "exec", "command"), self.name)
             scripts.append(self._script(argv, [location / index for index in range(len(argv))], path[-1]))
         return scripts
+
+    @cached_property
+    def command_line(self) -> list[tuple[str, FieldPath]]:
+        """The arguments of its main program with their locations, whether or not a wrapper or a shell starts it. A
+        script counts only if it does nothing else. Variables with a literal value are replaced."""
+        script = self.scripts[0] if self.argv else None
+        commands = [c for c in script.commands if c.program not in {"", "set", "export"}] if script else []
+        if script and script.shell and len(commands) == 1:
+            return [(argument, script.at(commands[0])) for argument in commands[0].argv]
+        values = [REFERENCE.sub(lambda m: self.constants.get(m[1], m[0]), argument) for argument in self.argv]
+        return list(zip(values, self._locations, strict=True))[len(values) - len(shell.unwrap(values)) :]
+
+    @property
+    def _locations(self) -> list[FieldPath]:
+        return [self.location / key / i for key in ("command", "args") for i in range(len(self.spec.get(key) or []))]
 
     @cached_property
     def handlers(self) -> dict[tuple[str, ...], list[str]]:
@@ -338,9 +350,12 @@ class Container:
                 return "$"
             return f"${{{name}}}" if name.isupper() and self.may_define(name) else match[0]
 
-        script = script_of(argv, locations, role, self.files)
+        constants = tuple(self.constants.items())
+        script = script_of(argv, locations, role, self.files, constants)
         if script.shell and not script.is_file and role in {"command", *PROBES} and REFERENCE.search(script.text):
-            script = script_of([REFERENCE.sub(as_variable, argument) for argument in argv], locations, role)
+            script = script_of(
+                [REFERENCE.sub(as_variable, argument) for argument in argv], locations, role, (), constants
+            )
         return replace(script, constants=self.constants)
 
     @cached_property

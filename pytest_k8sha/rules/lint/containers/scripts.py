@@ -8,7 +8,8 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
-from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, SHELLS, Container, Script
+from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, Container, Script
+from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import Rule
 from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
@@ -52,6 +53,9 @@ _PROVIDED = re.compile(
     r"|AWS_\w+|AZURE_\w+|GOOGLE_\w+|OTEL_\w+|(?i:(?:https?|no)_proxy)"  # common admission webhooks
 )
 _SECRET = re.compile(r"(?:PASSWORD|PASSWD|PASS|_PWD|SECRET|SECRET_(?:ACCESS_)?KEY|TOKEN)$")
+_FOR_EQUAL_OPERANDS = {
+    op: op in {"=", "==", "-eq", "-ge", "-le"} for op in ["=", "==", "-eq", "-ge", "-le", "!=", "-ne", "-gt", "-lt"]
+}
 _SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
 
 
@@ -89,7 +93,8 @@ def missing_programs(container: Container) -> Iterator[Finding]:
 
 def _runs_file(script: Script) -> bool:
     """Whether a script runs another that the linter does not have."""
-    programs = (command.program for command in script.commands if "entrypoint" not in command.program)
+    seen = {command.shell for command in script.commands}
+    programs = (c.program for c in script.commands if "entrypoint" not in c.program and c not in seen)
     return any(program.endswith(".sh") or program in SHELLS for program in programs)
 
 
@@ -224,11 +229,14 @@ def logged_secrets(container: Container) -> Iterator[Finding]:
     for script in container.scripts:
         if script.role != "command" or not script.shell or re.search(r"BASH_XTRACEFD|exec +2>", script.text):
             continue
-        tracing = option_state(script.options, "x", "xtrace")
+        tracing: dict[Command | None, bool | None] = {None: option_state(script.options, "x", "xtrace")}
         for command in script.commands:
+            if command.program in SHELLS:
+                tracing[command] = option_state(command.argv[1:], "x", "xtrace")
             if command.program == "set" and (state := option_state(command.argv[1:], "x", "xtrace")) is not None:
-                tracing = state and not command.blocks and command.before not in {"&&", "||"}
-            names = [name for name in command.variables if _SECRET.search(name)] if tracing else []
+                is_certain = len(command.blocks) == bool(command.shell) and command.before not in {"&&", "||"}
+                tracing[command.shell] = state and is_certain
+            names = [name for name in command.variables if _SECRET.search(name)] if tracing.get(command.shell) else []
             if names := [name for name in names if container.constants.get(name) != ""]:
                 yield LOGGED_SECRET.failed(
                     f"traced-secret:{names[0]}",
@@ -239,18 +247,31 @@ def logged_secrets(container: Container) -> Iterator[Finding]:
                 break
 
 
+def _repeats(test: Command) -> bool | None:
+    """Returns the result of a test with which its loop continues; None if the test does not end a loop."""
+    if test.keyword in {"while", "until"}:
+        return test.keyword == "while" if test.operator == ";" else None
+    if test.next and test.next.program == "break" and (test.keyword == "if") == (test.operator == ";"):
+        return test.operator == "||"
+    return None
+
+
 @lint_rule(mistakes.ENDLESS, images=ALL_IMAGES)
 def endless_loops(container: Container) -> Iterator[Finding]:
     """A loop waits for a value to change, but reads it on both sides of its comparison."""
     for script in container.scripts:
         for command in script.commands:
-            operands = (
-                [argument for argument in command.argv[1:] if argument not in {"]", "]]"}] if command.keyword else []
-            )
-            if command.program not in {"[", "[[", "test"} or len(operands) != 3 or command.operator != ";":
+            operands = [re.sub(r"[\s\"'(){}]", "", re.sub("`(.*?)`", r"$\1", a)) for a in command.condition]
+            is_negated = command.is_negated != (operands[:1] == ["!"])
+            left, operator, right = operands[-3:] if len(operands) == 3 + (operands[:1] == ["!"]) else ("", "", "")
+            if (
+                left != right
+                or "$" not in left
+                or operator not in _FOR_EQUAL_OPERANDS
+                or command.before in {"&&", "||"}
+            ):
                 continue
-            repeats = {"while": {"=", "==", "-eq", "-ge", "-le"}, "until": {"!=", "-ne", "-gt", "-lt"}}
-            if operands[0] == operands[2] and "$" in operands[0] and operands[1] in repeats.get(command.keyword, ()):
+            if _repeats(command) is (_FOR_EQUAL_OPERANDS[operator] != is_negated):
                 yield mistakes.ENDLESS.failed(
                     "compares-with-itself",
                     script.at(command),

@@ -41,8 +41,8 @@ def servers(container: Container) -> Iterator[Finding]:
 
 def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Finding]:
     """An init container or a hook may do the entrypoint's work."""
-    command = container.spec.get("command")
-    if not command or basename(command[0]) not in server.programs or value_at(container.spec, "lifecycle.postStart"):
+    program = basename(container.command_line[0][0]) if container.spec.get("command") and container.command_line else ""
+    if program not in server.programs or value_at(container.spec, "lifecycle.postStart"):
         return
     if any(other.is_init and other.repository == container.repository for other in container.pod.containers):
         return
@@ -90,7 +90,7 @@ def _data_off_volume(container: Container, server: Server) -> Iterator[Finding]:
     claims = [mount for mount in claims if re.search(rf"data|/lib/|db|{container.repository[:5]}", mount.path)]
     claims = [mount for mount in claims if not re.search(r"backup|dump|log|conf|init|^/etc/", mount.path)]
     directory = server.data_directory(container) if claims else None
-    if not directory or "$" in directory:
+    if not directory or "$" in directory or not directory.startswith("/"):
         return
     mount, volume = container.mount_of(directory), server.image_volume(container)
     if mount is None and not any(is_within(claim.path, directory) for claim in claims):
@@ -116,7 +116,10 @@ def _separate_servers(container: Container, server: Server) -> Iterator[Finding]
         return
     if any(other is not container and "exporter" not in other.image for other in pod.containers):
         return
-    if not re.search(server.replication, f"{pod.text}\n{pod.scope.job_text}", re.IGNORECASE):
+    text = f"{pod.text}\n{pod.scope.job_text}"
+    for file in container.files:  # naming a file is no sign if its text is known
+        text = re.sub(rf"(?:(?:--config|-f)[ =])?{re.escape(file.path)}", "", text)
+    if not re.search(server.replication, text, re.IGNORECASE):
         yield mistakes.REPLICATION.failed(
             "no-replication",
             FieldPath(pod.owner, ("spec", "replicas")),

@@ -1,34 +1,42 @@
-"""Splits a shell script into simple commands. Nothing is run or expanded.
+"""Turns a shell script into the simple commands that it runs, with the parser tree-sitter-bash. Nothing is run.
 
-`shlex` cannot do this: it drops the quoting that decides whether a variable is expanded, and knows neither
-here-documents nor command substitution.
+The ways to write one thing give the same commands: a function with one call stands where it is called, the script of
+``sh -c`` follows that command, and a variable that has one literal value is replaced.
 """
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
-from itertools import count
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.lint.containers import shell_syntax
+from pytest_k8sha.rules.lint.containers.shell_syntax import UnknownSyntax
+
+if TYPE_CHECKING:
+    from tree_sitter import Node
 
 MAX_DEPTH = 40
 MAX_COMMANDS = 2000
 MAX_LENGTH = 200_000
 """A script that is nested deeper, or has more commands or characters, is not parsed."""
 
-_BLANK = re.compile(r"(?:[ \t\r]+|\\\n|#[^\n]*)*")
-_OPERATOR = re.compile(r"&&|\|\||;;&?|;&|\|&?|;|&(?!>)|\n|\(\(?|\)")
-_REDIRECTION = re.compile(r"(\d*)(<<<|<<-?|&>>?|[<>]&|>[>|]|<>|[<>](?!\())")
-_PLAIN = re.compile(r"[^ \t\r\n|&;()<>'\"`$\\]+")
-_QUOTED = re.compile(r"[^\"'`$\\}]+")
-_ANSI_C = re.compile(r"\$'(?:[^'\\]|\\.)*'", re.DOTALL)
-_VARIABLE = re.compile(r"\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})", re.ASCII)
-_ASSIGNMENT = re.compile(r"([A-Za-z_]\w*)(?:\[[^]]{0,500}\])?\+?=", re.ASCII)
-_CASE_PATTERN = re.compile(r"(?:\s|#[^\n]*+)*+(?:in\s(?:\s|#[^\n]*+)*+)?(?:(?=esac\b)|[^)]*\))")
-_PARENTHESES = re.compile(r"[ \t]*\([ \t]*\)")
-_WRAPPERS = {"exec": 0, "time": 0, "nohup": 0, "env": 0, "nice": 0, "ionice": 0, "timeout": 0, "gosu": 1, "su-exec": 1}
+SHELLS = frozenset({"sh", "bash", "ash", "dash", "ksh", "zsh"})
+
+_WRAPPERS = {"gosu": 1, "su-exec": 1} | dict.fromkeys(
+    ["exec", "command", "time", "nohup", "env", "nice", "ionice", "timeout", "stdbuf", "tini", "dumb-init"], 0
+)
 """Programs that run another, with the number of operands before it. Options and numbers are not counted."""
-_WRAPPER_OPTION = re.compile(r"-.*|[\d.]+[smhd]?|\w+=.*|KILL|TERM", re.DOTALL)
+_WRAPPER_OPTION = re.compile(r"-.*|[\d.]+[smhd]?|\w+=.*|(?:SIG)?(?:KILL|TERM|INT)|\$\{?\w*TIMEOUT\S*", re.DOTALL)
+_VARIABLE = re.compile(r"\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})", re.ASCII)
+_BARE_NAME = re.compile(r"(?<![\w$])(?<!\$\{)\w+|(?<=\$\{)\w+(?=:?=)")
+_SIMPLE = frozenset({"command", "declaration_command", "unset_command", "test_command", "variable_assignments"})
+_SEQUENCES = frozenset({"list", "pipeline", "redirected_statement", "elif_clause", "else_clause", "do_group"})
+_COMPOUND = frozenset({"if_statement", "while_statement", "for_statement", "c_style_for_statement", "case_statement"})
+_RESERVED = frozenset({"then", "elif", "else", "fi", "do", "done", "esac", "}"})
 
 Block = tuple[str, int]
 """The keyword that opens a branch, a loop, a group or a function, and a number that is unique in the script."""
@@ -36,8 +44,8 @@ Block = tuple[str, int]
 
 @dataclass(eq=False)
 class Command:
-    """A simple command. Its arguments have no quotes, and their variables and substitutions are not expanded. The end
-    of a compound command, such as ``fi``, is a command without arguments."""
+    """A simple command. Its arguments have no quotes, and their substitutions and unknown variables are not expanded.
+    The end of a compound command, such as ``fi``, is a command without arguments."""
 
     arguments: list[str] = field(default_factory=list)
     line: int = 0
@@ -57,6 +65,13 @@ class Command:
     """The variables without a default in its arguments and assignments."""
     input_variables: list[str] = field(default_factory=list)
     """Those in its redirections and here-documents."""
+    input: str = ""
+    """The text of its here-document or here-string."""
+    is_negated: bool = False
+    end: Command | None = field(default=None, repr=False)
+    """The end of the innermost compound command that it is in."""
+    shell: Command | None = field(default=None, repr=False)
+    """The ``sh -c`` of the script that runs it. That shell has options of its own."""
 
     @cached_property
     def argv(self) -> list[str]:
@@ -71,9 +86,22 @@ class Command:
     def pipeline(self) -> list[Command]:
         """This command, and those that its output is piped to."""
         commands = [self]
-        while commands[-1].operator == "|" and commands[-1].next:
-            commands.append(commands[-1].next)
+        while (last := commands[-1].writer).operator == "|" and last.next:
+            commands.append(last.next)
         return commands
+
+    @property
+    def writer(self) -> Command:
+        """The command whose pipe or redirection gets its output: itself, or the end of a compound command around it."""
+        command = self
+        while command.end and command.operator == ";" and not command.output and not command.keyword:
+            command = command.end
+        return command if command.operator == "|" or command.output else self
+
+    @property
+    def condition(self) -> list[str]:
+        """The operands of ``test``, ``[`` or ``[[``; empty for another program."""
+        return [a for a in self.argv[1:] if a not in {"]", "]]"}] if self.program in {"[", "[[", "test"} else []
 
     def option(self, *names: str) -> str:
         """Returns the value of an option in any of the forms ``-f x``, ``-fx``, ``--file x`` and ``--file=x``."""
@@ -85,287 +113,254 @@ class Command:
                     return argument.removeprefix(prefix).removeprefix("=")
         return ""
 
+    def has_flag(self, letter: str, *names: str) -> bool:
+        """Whether it has an option in any of the forms ``-f``, ``-sf`` and ``--fail``."""
+        return any(a in names or (re.fullmatch(r"-[a-zA-Z]+", a) and letter in a) for a in self.argv[1:])
+
 
 def unwrap(arguments: list[str]) -> list[str]:
-    """Returns a command line without the wrappers at its start."""
+    """Returns a command line without the wrappers at its start. ``command -v`` runs nothing."""
     start = 0
     while start < len(arguments) and (operands := _WRAPPERS.get(arguments[start].rpartition("/")[2])) is not None:
+        if arguments[start : start + 2] in (["command", "-v"], ["command", "-V"]):
+            break
         start += 1 + operands
         while start < len(arguments) and _WRAPPER_OPTION.fullmatch(arguments[start]):
             start += 1
     return arguments[start:]
 
 
+def shell_options(argv: Sequence[str]) -> tuple[list[str], bool]:
+    """Returns the options on the command line of a shell, and whether the argument after them is a script."""
+    options: list[str] = []
+    for argument in argv[1:]:
+        if argument[:1] not in {"-", "+"} and not (options and re.fullmatch(r"[-+]\w*o", options[-1])):
+            return options, any(re.fullmatch(r"-\w*c\w*", option) for option in options)
+        options.append(argument)
+    return options, False
+
+
 @lru_cache(maxsize=256)
-def parse(text: str) -> tuple[Command, ...] | None:
+def parse(text: str, environment: tuple[tuple[str, str], ...] = ()) -> tuple[Command, ...] | None:
     """Returns the commands of a script in the order of their start; None if its syntax is not understood,
-    or if it is too large."""
-    if len(text) > MAX_LENGTH:
-        return None
-    parser = _Parser(text)
+    or if it is too large. ``environment`` has the names and values of the variables that are known."""
     try:
-        parser.commands_until("")
-    except _UnknownSyntax:
+        return tuple(_Reader(text, environment).read(_Place()))
+    except (UnknownSyntax, RecursionError):
         return None
-    return tuple(parser.commands)
 
 
-class _UnknownSyntax(Exception):
-    pass
+@dataclass(frozen=True)
+class _Place:
+    """What the commands at one place of a script have in common."""
+
+    blocks: tuple[Block, ...] = ()
+    keyword: str = ""
+    is_negated: bool = False
+    end: Command | None = None
+    shell: Command | None = None
+    first_line: int = 0
 
 
-class _Parser:
-    def __init__(self, text: str) -> None:
-        self.text, self.position, self.end = text, 0, len(text)
+class _Reader:
+    def __init__(self, text: str, environment: Iterable[tuple[str, str]] = (), length: int = MAX_LENGTH) -> None:
+        """``length`` is the number of characters that the script, and the scripts in it, may have together."""
+        self.length = length - len(text)
+        if self.length < 0:
+            raise UnknownSyntax
+        self.text, self.root, nodes = shell_syntax.parse(text)
         self.commands: list[Command] = []
-        self._blocks: list[Block] = []
-        self._numbers = count()
-        self._documents: list[tuple[Command, str, bool]] = []
-        self._depth = 0
-        self._counted = 0, 0
+        self.last: Command | None = None
+        self.mentions = Counter(_BARE_NAME.findall(text))
+        self.values = {name: value for name, value in environment if not self.mentions[name] and _is_literal(value)}
+        calls = Counter(self.source(node) for node in nodes if node.type == "command_name")
+        functions = [(self.source(n.named_children[0]), n) for n in nodes if n.type == "function_definition"]
+        definitions = Counter(name for name, _ in functions)
+        self.inlined = {name: node for name, node in functions if calls[name] == definitions[name] == 1}
 
-    def commands_until(self, closer: str) -> None:
-        """Reads commands up to ``)``, or up to the end if ``closer`` is empty."""
-        outer = len(self._blocks)
-        command: Command | None = None
-        previous: Command | None = None
-        keyword, group = "", "{"
+    def read(self, place: _Place) -> list[Command]:
+        self.statements(self.root.children, place)
+        return self.commands
 
-        def current() -> Command:
-            nonlocal command, previous
-            if len(self.commands) > MAX_COMMANDS:
-                raise _UnknownSyntax
-            if command is None:
-                command = Command([], self._line(), tuple(self._blocks), keyword, previous.operator if previous else "")
-                self.commands.append(command)
-                if previous:
-                    previous.next = command
-                previous = command
-            return command
+    def source(self, node: Node) -> str:
+        return self.text[node.start_byte : node.end_byte]
 
-        while self._take(_BLANK) and self.position < self.end:
-            if redirection := self._take(_REDIRECTION):
-                self._redirect(current(), *redirection.groups())
-            elif match := self._take(_OPERATOR):
-                operator = match[0]
-                if operator == "((":
-                    self._arithmetic()
-                    current()
-                elif operator == "(":
-                    self._open(group)
-                    group = "{"
-                elif operator == ")" and len(self._blocks) == outer and closer:
-                    return
-                elif operator == ")":
-                    self._close(outer)
-                    command = None
-                    current()
-                else:
-                    if command:
-                        command.operator = ";" if operator[0] in ";\n" else operator.replace("|&", "|")
-                    command = None
-                    if operator == "\n":
-                        self._here_documents()
-                    elif operator.startswith((";;", ";&")):
-                        self._close(outer)
-                        self._case_branch()
-            elif command is not None and (command.arguments or command.assignments):
-                self._argument(command)
-            elif (name := self._reserved()) in {"if", "elif", "while", "until"}:
-                keyword = name
-                if name == "elif":
-                    self._close(outer)
-            elif name in {"then", "else", "do", "{"}:
-                if name == "else":
-                    self._close(outer)
-                self._open(group if name == "{" else name)
-                command, keyword, group = None, keyword if name == "{" else "", "{"
-            elif name in {"fi", "done", "esac", "}"}:
-                self._close(outer)
-                command = None
-                current()
-            elif name == "case":
-                self._take(_BLANK)
-                self._token([])
-                self._case_branch()
-            elif name == "function":
-                group = name
-            elif name != "!":
-                self._argument(current())
-        if closer or len(self._blocks) != outer:
-            raise _UnknownSyntax
+    def statements(self, nodes: Sequence[Node], place: _Place) -> None:
+        """Reads the nodes from left to right, because the grammar groups lists and redirections unlike a shell."""
+        inner, pending = place, list(reversed(nodes))
+        while pending:
+            node = pending.pop()
+            if node.type in _SEQUENCES:
+                if node.children[0].type.endswith("_redirect"):  # it has no command
+                    self.add(node, inner)
+                pending += reversed(node.children)
+            elif node.type in {"|", "|&", "&&", "||", "&"} and self.last:
+                self.last.operator = node.type.replace("|&", "|")
+            elif node.type in {"if", "elif", "while", "until"}:
+                inner = replace(place, keyword=node.type)
+            elif node.type in {"then", "else", "do"}:
+                inner = _inside(replace(place, keyword=""), node.type, node)
+            elif node.type.endswith("_redirect"):
+                self.redirect(node, self.last or self.add(node, inner), inner)
+            else:
+                self.statement(node, inner)
 
-    def _reserved(self) -> str:
-        """Consumes and returns a reserved word. The head of a function counts as ``function``."""
-        start = self.position
-        name = match[0] if (match := self._take(_PLAIN)) else ""
-        if name == "function":
-            self._take(_BLANK)
-            self._take(_PLAIN)
-        if (name and "=" not in name and self._take(_PARENTHESES)) or name == "function":
-            return "function"
-        if name in {"if", "elif", "while", "until", "then", "else", "do", "fi", "done", "case", "esac", "{", "}", "!"}:
-            return name
-        self.position = start
-        return ""
+    def statement(self, node: Node, place: _Place) -> None:
+        if node.type in _SIMPLE or node.type == "variable_assignment":
+            self.simple(node, place)
+        elif node.type == "negated_command":
+            self.statements(node.children, replace(place, is_negated=not place.is_negated))
+        elif node.type == "case_item":
+            self.statements(node.children, _inside(place, "case", node))
+        elif node.type == "function_definition":
+            if self.source(node.named_children[0]) not in self.inlined:
+                self.compound(node, node.children, _inside(place, "function", node), place)
+        elif node.type in _COMPOUND:
+            self.compound(node, node.children, place, place)
+        elif node.type in {"subshell", "compound_statement"}:
+            body = [child for child in node.named_children if child.type != "comment"]
+            if node.children[0].type == "((":
+                self.word(node, self.add(node, place).input_variables, place)
+            elif len(body) == 1 and not shell_syntax.has_list(body[0]):  # the brackets change nothing
+                self.statements(node.children, place)
+            else:
+                self.compound(node, node.children, _inside(place, "{", node), place)
+        elif node.is_named:  # such as the subject of case
+            self.word(node, [], place)
 
-    def _argument(self, command: Command) -> None:
-        assignment = None if command.arguments else self._take(_ASSIGNMENT)
-        start = self.position
-        token = self._token(command.variables, array=bool(assignment))
-        if assignment:
-            command.assignments[assignment[1]] = token
+    def compound(self, node: Node, children: Sequence[Node], inner: _Place, outer: _Place) -> None:
+        end = Command()
+        if node.type.endswith("for_statement"):
+            head, children = self.add(node, outer), children[-1:]
+            head.arguments = self.arguments([n for n in node.children[:-1] if n.type != ";"], head, outer)
+        self.statements(children, replace(inner, end=end))
+        self.add(node.children[-1], outer, end)
+
+    def add(self, node: Node, place: _Place, command: Command | None = None) -> Command:
+        if len(self.commands) > MAX_COMMANDS:
+            raise UnknownSyntax
+        command = command or Command()
+        command.line, command.blocks = place.first_line + node.start_point[0], place.blocks
+        command.keyword, command.is_negated = place.keyword, place.is_negated
+        command.end, command.shell = place.end, place.shell
+        if self.last:
+            self.last.next, command.before = command, self.last.operator
+        self.commands.append(command)
+        self.last = command
+        return command
+
+    def simple(self, node: Node, place: _Place) -> None:
+        if node.type == "command" and (function := self.inlined.get(self.source(node.children[0]))):
+            if len(node.children) > 1:
+                self.arguments(node.children[1:], self.add(node, place), place)
+            self.statements(function.named_children[1:], place)
             return
-        if self.position == start:
-            raise _UnknownSyntax
-        command.arguments.append(token)
-        while command.arguments[0] == "[[" and command.arguments[-1] != "]]":  # operators are operands in here
-            self._take(_BLANK)
-            start = self.position
-            command.arguments.append(self._token(command.variables))
-            if self.position == start:
-                command.arguments[-1] = self._character()
+        command = self.add(node, place)
+        parts = [node] if node.type == "variable_assignment" else shell_syntax.words(node)
+        while parts and parts[0].type == "variable_assignment":
+            name, _, value = self.word(parts.pop(0), command.variables, place).partition("=")
+            command.assignments[re.split(r"[+\[]", name)[0]] = value
+        command.arguments = self.arguments(parts, command, place)
+        if parts and self.source(parts[0]) in _RESERVED:
+            raise UnknownSyntax
+        if not place.blocks and command.before not in {"&&", "||"}:
+            self.remember(command)
+        if parts and parts[-1].type == "subshell":  # time ( … )
+            self.statement(parts[-1], place)
+        self.inner_script(command, node, place)
 
-    def _redirect(self, command: Command, descriptor: str, operator: str) -> None:
-        self._take(_BLANK)
-        start = self.position
-        target = self._token(command.input_variables)
-        if operator in {"<<", "<<-"}:
-            self._documents.append((command, target, target == self.text[start : self.position]))
-        elif operator in {">", ">>", ">|", "&>", "&>>"} and descriptor in {"", "1"}:
+    def remember(self, command: Command) -> None:
+        """A variable keeps its value if nothing else names it, as ``read`` or ``for`` would."""
+        pairs = [] if command.arguments else list(command.assignments.items())
+        if command.arguments[:1] in (["export"], ["readonly"]):
+            pairs = [argument.partition("=")[::2] for argument in command.arguments[1:]]
+        self.values |= {name: value for name, value in pairs if self.mentions[name] == 1 and _is_literal(value)}
+
+    def inner_script(self, command: Command, node: Node, place: _Place) -> None:
+        argv = unwrap(command.arguments)
+        options, has_script = shell_options(argv)
+        reads_input = command.input and len(argv) == len(options) + 1
+        if not argv or argv[0].rpartition("/")[2] not in SHELLS or not (has_script or reads_input):
+            return
+        end, text = Command(), argv[len(options) + 1] if has_script else command.input
+        line = place.first_line + node.end_point[0] - text.count("\n")
+        inner = replace(_inside(place, "{", node), end=end, shell=command, first_line=max(line, command.line))
+        try:
+            reader = _Reader(text, (), self.length)
+            self.commands += reader.read(inner)
+        except UnknownSyntax:
+            self.length -= len(text)
+            return
+        self.length = reader.length
+        self.add(node, place, end)
+
+    def redirect(self, node: Node, command: Command, place: _Place) -> None:
+        """The grammar puts the rest of a here-document's line inside its node."""
+        operator = next(child.type for child in node.children if not child.is_named)
+        parts = [child for child in node.named_children if child.type != "file_descriptor"]
+        if node.type == "heredoc_redirect":
+            command.arguments += self.arguments(node.children_by_field_name("argument"), command, place)
+            self.statements([child for child in node.children if not child.type.startswith("heredoc_")], place)
+            for body in (part for part in parts if part.type == "heredoc_body"):
+                command.input = self.word(body, command.input_variables, place)
+                if re.fullmatch(r"\w+", self.source(parts[0])):  # the grammar misses a variable after an indentation
+                    command.input_variables += re.findall(r"(?m)^ *\$\{?([A-Za-z_]\w*+)(?![:=?+-])", self.source(body))
+            if command is self.last and command.input:
+                self.inner_script(command, node, place)
+            return
+        target = self.word(parts[0], command.input_variables, place) if parts else ""
+        if operator == "<<<":
+            command.input = target
+        elif operator in {">", ">>", ">|", "&>", "&>>"} and re.match(r"1?\D", self.source(node)):
             command.output = target
+        command.arguments += self.arguments(parts[1:], command, place)
 
-    def _here_documents(self) -> None:
-        documents, self._documents, end = self._documents, [], self.end
-        for command, delimiter, expanded in documents:
-            match = re.compile(rf"^\t*{re.escape(delimiter)}$", re.MULTILINE).search(self.text, self.position, end)
-            if match is None:
-                raise _UnknownSyntax
-            if expanded:
-                self.end = match.start()
-                self._quoted(command.input_variables, "")
-            self.position, self.end = match.end(), end
+    def arguments(self, nodes: Iterable[Node], command: Command, place: _Place) -> list[str]:
+        arguments: list[str] = []
+        for node in nodes:
+            if node.type.endswith("_redirect"):
+                self.redirect(node, command, place)
+            elif node.type not in {"comment", "subshell"}:
+                text, source = self.word(node, command.variables, place), self.source(node)
+                arguments += text.split() if _VARIABLE.fullmatch(source) else [text]
+        return arguments
 
-    def _token(self, variables: list[str], *, array: bool = False) -> str:
-        """Reads one word of the shell, and adds the variables that it expands to ``variables``."""
-        parts: list[str] = []
-        while self.position < self.end:
-            start, character = self.position, self.text[self.position]
-            if match := self._take(_PLAIN) or self._take(_ANSI_C):
-                parts.append(match[0])
-            elif character in "$`":
-                parts.append(self._expansion(variables))
-            elif character == "'":
-                self.position = self._find("'", start + 1) + 1
-                parts.append(self.text[start + 1 : self.position - 1])
-            elif character == '"':
-                self.position += 1
-                parts.append(self._quoted(variables, '"'))
-            elif character == "\\":
-                self.position += 1
-                parts.append(self._character().replace("\n", ""))
-            elif self.text.startswith(("<(", ">("), start):
-                self.position += 2
-                self._substitution(")")
-                parts.append(self.text[start : self.position])
-            elif character == "(" and (parts[-1].endswith("=") if parts else array):
-                self.position += 1
-                self._quoted(variables, ")")
-                parts.append(self.text[start : self.position])
-            else:
-                break
-        return "".join(parts)
+    def word(self, node: Node, variables: list[str], place: _Place) -> str:
+        """Returns a word without its quotes, and adds the variables that it expands to ``variables``."""
+        text = self.source(node)
+        if node.type in {"command_substitution", "process_substitution"}:
+            last, self.last = self.last, None
+            self.statements(node.children, replace(_inside(place, "$(", node), keyword="", is_negated=False, end=None))
+            self.last = last
+            return text
+        if node.type.endswith("expansion"):
+            if match := _VARIABLE.fullmatch(text.strip()):
+                variables.append(name := match[1] or match[2])
+                return text.replace(match[0], self.values.get(name, match[0]))
+            for child in node.named_children:
+                self.word(child, [], place)
+            return text
+        if node.type in {"raw_string", "ansi_c_string"}:
+            return text[text.index("'") + 1 : -1]
+        parts, position = [], node.start_byte
+        for child in node.children:
+            if child.type not in {"string_content", "heredoc_content"}:
+                parts.append(_unescape(self.text[position : child.start_byte], node))
+                is_quote, position = child.type == '"', child.end_byte
+                parts.append(self.source(child)[:-1] if is_quote else self.word(child, variables, place))
+        return "".join([*parts, _unescape(self.text[position : node.end_byte], node)])
 
-    def _quoted(self, variables: list[str], closer: str) -> str:
-        """Reads text in which only substitutions are special, up to ``closer``, or up to the end if that is empty."""
-        self._descend()
-        parts = []
-        while closer or self.position < self.end:
-            if closer != ")" and (match := self._take(_QUOTED)):
-                parts.append(match[0])
-            elif self.text.startswith(("$", "`"), self.position, self.end):
-                parts.append(self._expansion(variables))
-            elif (character := self._character()) == closer:
-                break
-            elif character == "\\":
-                parts.append(self._character().replace("\n", ""))
-            elif character == '"' and closer:
-                parts.append(self._quoted(variables, '"'))
-            else:
-                parts.append(character)
-        self._depth -= 1
-        return "".join(parts)
 
-    def _expansion(self, variables: list[str]) -> str:
-        start = self.position
-        if match := self._take(_VARIABLE):
-            variables.append(match[1] or match[2])
-        elif self.text[start] == "`":
-            end, self.position, self.end = self.end, start + 1, self._find("`", start + 1)
-            self._substitution("")
-            self.position, self.end = self.end + 1, end
-        elif self.text.startswith("$((", start):
-            self.position += 3
-            self._arithmetic()
-        elif self.text.startswith("$(", start):
-            self.position += 2
-            self._substitution(")")
-        elif self.text.startswith("${", start):
-            self.position += 2
-            self._quoted([], "}")
-        else:
-            self.position += 2 if self.text.startswith(("$$", "$#"), start) else 1
-        return self.text[start : self.position]
+def _inside(place: _Place, keyword: str, node: Node) -> _Place:
+    if len(place.blocks) > MAX_DEPTH:
+        raise UnknownSyntax
+    return replace(place, blocks=(*place.blocks, (keyword, node.start_byte)))
 
-    def _substitution(self, closer: str) -> None:
-        self._descend()
-        self._open("$(")
-        self.commands_until(closer)
-        self._blocks.pop()
-        self._depth -= 1
 
-    def _arithmetic(self) -> None:
-        depth = 2
-        while depth:
-            depth += {"(": 1, ")": -1}.get(self._character(), 0)
+def _unescape(text: str, node: Node) -> str:
+    escaped = r'[$`"\\]' if node.type in {"string", "heredoc_body"} else "."
+    return re.sub(rf"\\(?:\n|({escaped}))", r"\1", text) if "\\" in text else text
 
-    def _case_branch(self) -> None:
-        if not self._take(_CASE_PATTERN):
-            raise _UnknownSyntax
-        self._open("case")
 
-    def _open(self, keyword: str) -> None:
-        if len(self._blocks) > MAX_DEPTH:
-            raise _UnknownSyntax
-        self._blocks.append((keyword, next(self._numbers)))
-
-    def _close(self, outer: int) -> None:
-        if len(self._blocks) <= outer:
-            raise _UnknownSyntax
-        self._blocks.pop()
-
-    def _descend(self) -> None:
-        self._depth += 1
-        if self._depth > MAX_DEPTH:
-            raise _UnknownSyntax
-
-    def _take(self, pattern: re.Pattern[str]) -> re.Match[str] | None:
-        if match := pattern.match(self.text, self.position, self.end):
-            self.position = match.end()
-        return match
-
-    def _character(self) -> str:
-        if self.position >= self.end:
-            raise _UnknownSyntax
-        self.position += 1
-        return self.text[self.position - 1]
-
-    def _find(self, character: str, start: int) -> int:
-        if (index := self.text.find(character, start, self.end)) < 0:
-            raise _UnknownSyntax
-        return index
-
-    def _line(self) -> int:
-        position, line = self._counted
-        self._counted = self.position, line + self.text.count("\n", position, self.position)
-        return self._counted[1]
+def _is_literal(value: str) -> bool:
+    return 0 < len(value) < 1000 and not re.search(r"[$`(]", value)

@@ -1,0 +1,54 @@
+"""Reads the settings of a server alike from its command line, its configuration files and its variables."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.lint.containers.pods import Container, File
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+
+_LINE = re.compile(r"[ \t]*([A-Za-z][\w.-]*)[ \t]*[=:]?[ \t]*[\"']?([^\"'#]*)")
+
+
+@dataclass(frozen=True)
+class Setting:
+    """``name`` is as it is written, and ``value`` is empty for a flag without one."""
+
+    name: str
+    value: str
+    at: FieldPath
+
+    @property
+    def is_on(self) -> bool:
+        return self.value.lower() in {"", "on", "1", "true", "yes"}
+
+
+def flags(container: Container) -> Iterator[Setting]:
+    """Yields the flags in the forms ``--a=b``, ``--a b``, ``-a b`` and ``-c a=b``."""
+    arguments = container.command_line
+    for (argument, at), (following, _) in zip(arguments, [*arguments[1:], ("-", None)], strict=False):
+        if argument.startswith("-"):
+            text = following if argument == "-c" and "=" in following else argument.lstrip("-")
+            name, equals, value = text.partition("=")
+            yield Setting(name, value if equals or following.startswith("-") else following, at)
+
+
+def setting(container: Container, *names: str, variable: str = "", files: Iterable[File] = ()) -> Setting | None:
+    """Returns the setting that takes effect: a flag overrides a file, and a file overrides ``variable``. The files are
+    ``files`` and those that the command line names. In ``names``, case and ``_`` against ``-`` do not matter."""
+    found = [Setting(variable, value, container.location / "env")] if (value := container.value(variable)) else []
+    named = (file for file in container.files if any(file.path in argument for argument, _ in container.command_line))
+    for file in (*files, *named):
+        lines = ((number, _LINE.match(line)) for number, line in enumerate(file.code.split("\n")))
+        found += [Setting(match[1], match[2].strip(), file.location.at_line(n)) for n, match in lines if match]
+    wanted = {_key(name) for name in names}
+    found = [item for item in (*found, *flags(container)) if item.name == variable or _key(item.name) in wanted]
+    return found[-1] if found else None
+
+
+def _key(name: str) -> str:
+    return name if len(name) == 1 else name.lower().replace("_", "-")

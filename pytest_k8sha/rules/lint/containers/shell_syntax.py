@@ -1,0 +1,64 @@
+"""Parses a script with tree-sitter-bash, and allows for the grammar's differences from bash."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from tree_sitter import Node
+
+_MASKED = re.compile(r"\{\{[^{}\n]{0,200}\}\}|[^\t-~]|\$(?=[\s/|])|\b10#|\\[ /]|(?<=\n)\\(?=\w)")
+"""What the parser gets as letters: templates, text that it misreads, and characters that take several bytes."""
+_NAME = re.compile(r"[A-Za-z_]\w*", re.ASCII)
+
+
+class UnknownSyntax(Exception):
+    pass
+
+
+def parse(text: str) -> tuple[str, Node, list[Node]]:
+    """Returns a text with the same meaning and lines, its tree and all nodes. Their offsets count its characters."""
+    import tree_sitter_bash
+    from tree_sitter import Language, Parser
+
+    parser = Parser(Language(tree_sitter_bash.language()))
+    text = re.sub(r"`(?=\s+`)", '`""', text) + "\n"  # the grammar joins two substitutions
+    for _ in range(5):
+        root = parser.parse(_MASKED.sub(lambda match: "x" * len(match[0]), text).encode()).root_node
+        if root.has_error:
+            break
+        nodes = [root]
+        for node in nodes:
+            nodes += node.children
+        if not (insertions := [insertion for node in nodes for insertion in _corrections(node, text)]):
+            return text, root, nodes
+        for offset, character in sorted(insertions, reverse=True):
+            text = text[:offset] + character + text[offset:]
+    raise UnknownSyntax
+
+
+def _corrections(node: Node, text: str) -> Iterator[tuple[int, str]]:
+    """Yields what to insert where the grammar misses the second variable of ``$a/$b.gz``, or takes the line after a
+    pipeline of three commands for further arguments."""
+    is_lone = node.type == "$" and node.parent and not node.parent.type.endswith("expansion")
+    if is_lone and (name := _NAME.match(text, node.end_byte)):
+        yield from ((name.start(), "{"), (name.end(), "}"))
+    if node.type in {"command", "file_redirect", "declaration_command"}:
+        for left, right in pairwise(child for child in node.children if child.type != "comment"):
+            if re.search(r"(?<!\\)\n", text[left.end_byte : right.start_byte + 1]):
+                yield left.end_byte, ";"
+
+
+def words(node: Node) -> list[Node]:
+    """Returns the words of a command. The grammar makes a tree of those of a test."""
+    is_tree = {"binary_expression", "unary_expression", "parenthesized_expression"}
+    return [word for child in node.children for word in (words(child) if child.type in is_tree else [child])]
+
+
+def has_list(node: Node) -> bool:
+    """Whether a statement has ``&&`` or ``||`` outside any brackets."""
+    is_sequence = node.type in {"pipeline", "redirected_statement", "heredoc_redirect"}
+    return node.type in {"list", "&&", "||"} or (is_sequence and any(map(has_list, node.children)))
