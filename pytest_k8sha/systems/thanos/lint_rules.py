@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
 from pytest_k8sha.extension import FieldPath, Image, LintRules, Rule, lint_rule, value_at
+from pytest_k8sha.rules.lint.containers import settings
 from pytest_k8sha.systems.prometheus.mistakes import OTHER_CLUSTER
 from pytest_k8sha.systems.thanos import GROUP
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Container, Finding
+    from pytest_k8sha.rules.lint.containers.settings import Setting
 
 _IMAGE = Image(repositories=("quay.io/thanos/thanos", "thanosio/thanos", "bitnami/thanos"))
 
@@ -47,30 +48,14 @@ _MINIMUM_RETENTION = {"retention.resolution-raw": "40h", "retention.resolution-5
 _SERVICE = re.compile(r"([\w-]+)(?:\.([\w-]+)(?:\.svc(?:\.cluster\.local)?)?)?:\d+")
 
 
-@dataclass(frozen=True)
-class _Flag:
-    name: str
-    value: str
-    at: FieldPath
-
-
-def _command_line(container: Container) -> tuple[str, list[_Flag]]:
+def _command_line(container: Container) -> tuple[str, list[Setting]]:
     """Returns the subcommand and its flags. The subcommand is empty if a script or a file gives the arguments."""
-    arguments = [
-        (argument, container.location / key / index)
-        for key in ("command", "args")
-        for index, argument in enumerate(container.spec.get(key) or [])
-    ]
-    if container.spec.get("command") and not arguments.pop(0)[0].endswith("thanos"):
+    arguments = [argument for argument, _ in container.command_line]
+    if container.spec.get("command") and not (arguments and arguments.pop(0).endswith("thanos")):
         return "", []
-    if not arguments or any(argument.startswith(("@", "$(")) for argument, _ in arguments):
+    if not arguments or any(argument.startswith(("@", "$", "`")) for argument in arguments):
         return "", []
-    flags = []
-    for (argument, at), (following, _) in zip(arguments, [*arguments[1:], ("-", None)], strict=True):
-        if argument.startswith("--"):
-            name, equals, value = argument[2:].partition("=")
-            flags.append(_Flag(name, value if equals or following.startswith("-") else following, at))
-    return arguments[0][0], flags
+    return arguments[0], list(settings.flags(container))
 
 
 @lint_rule(DOES_NOT_START, INCOMPLETE, images=_IMAGE.repositories)
@@ -97,7 +82,7 @@ def _mistakes(container: Container) -> Iterator[Finding]:
             yield DOES_NOT_START.failed("label-not-quoted", flag.at, message, remedy)
 
 
-def _query(container: Container, flags: list[_Flag], at: FieldPath) -> Iterator[Finding]:
+def _query(container: Container, flags: list[Setting], at: FieldPath) -> Iterator[Finding]:
     names, pod = {flag.name for flag in flags}, container.pod
     if removed := next((flag for flag in flags if flag.name in REMOVED), None):
         message, remedy = f"Thanos v0.38 removed --{removed.name}", f"write --{REMOVED[removed.name]}"
@@ -141,12 +126,12 @@ def _query(container: Container, flags: list[_Flag], at: FieldPath) -> Iterator[
             yield INCOMPLETE.failed("replica-label", at, message, f"add --query.replica-label={label}")
 
 
-def _compact(container: Container, flags: list[_Flag], at: FieldPath) -> Iterator[Finding]:
+def _compact(container: Container, flags: list[Setting], at: FieldPath) -> Iterator[Finding]:
     names, pod = {flag.name for flag in flags}, container.pod
     if pod.replicas > 1 and not any(name.startswith("selector.relabel-config") for name in names):
         message = f"{pod.replicas} compactors work on the same blocks, and create overlapping ones"
         yield INCOMPLETE.failed("several-compactors", at, message, "set spec.replicas to 1", "error")
-    if "wait" not in names and "-w" not in container.argv and not pod.is_job and not container.is_init:
+    if not {"wait", "w"} & {*names} and not pod.is_job and not container.is_init:
         message = "thanos compact exits after one pass, so the container restarts again and again"
         yield INCOMPLETE.failed("compactor-exits", at, message, "add --wait")
     for flag in flags if "downsampling.disable" not in names and container.version >= (0, 25) else ():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -28,18 +29,28 @@ from pytest_k8sha.rules.lint.engine.finding import FieldPath
         ("f() { a; }\nfunction g {\n b\n}\n( c ) && list=(d $X) e", "a b c e", "X"),
         ("for ((i = 0; i < 2; i++)); do a; done; for b in $X; do c; done 2>&1", "for a for c", "X"),
         ("if ! a; then b; elif c; then d; else e; fi; while f; do g; done", "a b c d e f g", ""),
+        ("a | b | c\nd > f\ne", "a b c d e", ""),
+        ('a "`b` `c`" $X/$Y.gz', "a b c", "X Y"),
+        ("{{ inputs.setup }}\na größer {{ b }} {\U0010ffff $X", "{{ inputs.setup }} a", "X"),
+        ("a <<EOF\n  $X\nEOF", "a", "X"),
+        ("f() { a; }; b; f; P=/bin/c; $P; sh -ec 'd $X'; command -v e", "b a c sh d command", "P X"),
     ],
 )
 def test_commands_and_expanded_variables(text: str, programs: str, variables: str) -> None:
     commands = shell.parse(text)
     assert commands is not None
-    assert [command.program for command in commands if command.program] == programs.split()
+    assert [command.program for command in commands if command.program] == re.findall(r"\{\{.*?\}\}|\S+", programs)
     assert [name for c in commands for name in (*c.variables, *c.input_variables)] == variables.split()
 
 
 @pytest.mark.parametrize("text", ["a 'b", 'a "$(b"', "if a; then b", "a; fi", "a <<EOF\nb", "$(" * 50, '"${' * 50])
 def test_broken_syntax_gives_no_commands(text: str) -> None:
     assert shell.parse(text) is None
+
+
+def test_lines_count_from_characters_not_bytes() -> None:
+    commands = shell.parse("a '✓✓✓'\nb ü \\\n c\nsh -c '\nd'") or ()
+    assert [(c.line, c.arguments) for c in commands if c.program in {"b", "d"}] == [(1, ["b", "ü", "c"]), (4, ["d"])]
 
 
 def test_a_huge_script_is_not_parsed() -> None:
@@ -98,6 +109,23 @@ SCRIPTS = [
     "f() { pg_dump > out; }; echo start; f",
     "pg_dump > out; if [ ! -s out ]; then exit 1; fi; echo done",
     "trap 'exit 1' ERR; pg_dump > out; echo done",
+    "( pg_dump ) | gzip > out",
+    "set -e; { echo start; pg_dump; } | gzip > out",
+    "set -eo pipefail; { echo start; pg_dump; } | gzip > out; echo done",
+    "for name in a b; do pg_dump; done | gzip > out",
+    "f() { pg_dump; }; f | gzip > out",
+    "f() { pg_dump > out; }; f; echo done",
+    "f() { pg_dump > out || return 1; echo done; }; f",
+    "f() { pg_dump > out; echo done; }; f",
+    "f() { echo start; pg_dump > out; }; if f; then echo done; else false; fi",
+    "f() { echo start; pg_dump > out; }; f || exit 1; echo done",
+    "set -o pipefail; bash -c 'pg_dump | gzip > out'",
+    "bash -o pipefail -c 'pg_dump | gzip > out'",
+    "set -e; bash -c 'pg_dump > out; echo done'",
+    "set -e; bash -c 'pg_dump > out'; echo done",
+    "bash -ec 'pg_dump > out; echo done'",
+    "bash -c pg_dump | gzip > out",
+    "dump='pg_dump -Fc'; timeout 9 $dump | gzip > out",
 ]
 
 

@@ -32,7 +32,7 @@ def test_plain_manifests_import_no_parser_and_no_rules_of_other_kinds() -> None:
     output = subprocess.run([sys.executable, "-c", PROGRAM], input=PLAIN, text=True, capture_output=True, check=True)
     optional = {f"{system.package}.lint_rules" for system, _ in LINT_RULES.items() if terms_of(system)}
     assert "pytest_k8sha.systems.istio.lint_rules" in optional
-    assert {*output.stdout.split()} & {"promql_parser", "pydantic", *optional} == set()
+    assert {*output.stdout.split()} & {"promql_parser", "tree_sitter", "pydantic", *optional} == set()
 
 
 def test_the_terms_of_a_system_cover_its_own_kinds() -> None:
