@@ -75,7 +75,7 @@ def classify(result: LintResult, rules: Sequence[exceptions.Rule]) -> None:
             finding,
             id=offender.id,
             cause=causes[offender.id],
-            has_broken_cause=row is not None and row[0].consequence is Consequence.BROKEN,
+            has_broken_cause=row is not None and (row[0].refused or row[0].consequence is Consequence.BROKEN),
             accepted="" if finding.code == NO_INPUT else offender.accepted,
             expired=offender.id in expired,
         )

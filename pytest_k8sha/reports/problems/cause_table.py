@@ -69,6 +69,7 @@ class Cause(BaseModel):
     only_if_code: dict[str, tuple[str, ...]] = {}
     variants: dict[Literal["broken", "hygiene"], tuple[str, ...]] = {}
     never_minor: bool = False
+    refused: bool = False
     stops: dict[str, str] = {}
     purpose: Purpose | None = None
 

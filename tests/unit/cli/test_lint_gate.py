@@ -115,6 +115,28 @@ def test_only_an_unparsable_manifest_is_broken(text: str, code: int) -> None:
     assert "not checked: input.yaml" in k8sha("lint", ".", *BROKEN, code=code)
 
 
+@pytest.mark.parametrize(
+    ("version", "kind", "spec", "rule", "broken"),
+    [
+        (
+            "networking.k8s.io/v1",
+            "NetworkPolicy",
+            {"podSelector": {}, "ingress": [{"from": [{"ipBlock": {"cidr": "x"}}]}]},
+            "",
+            True,
+        ),
+        ("consul.hashicorp.com/v1alpha1", "ServiceSplitter", {"splits": [{"weight": 60}]}, "FLT-CON-002", True),
+        ("security.istio.io/v1", "AuthorizationPolicy", {"action": "ALLOW", "rules": [{}]}, "LNT-035", False),
+    ],
+)
+def test_an_error_is_broken_if_its_cause_says_so(version: str, kind: str, spec: Any, rule: str, broken: bool) -> None:
+    """A refused object is. A policy that allows too much is not."""
+    metadata = {"name": "all", "namespace": "istio-system"}
+    write("app.yaml", {"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec})
+    assert f": error: {rule}" in k8sha("lint", ".", code=1)
+    k8sha("lint", ".", *BROKEN, code=int(broken))
+
+
 def test_nothing_to_check_is_no_fault_but_a_wrong_path_is() -> None:
     assert "not checked" in k8sha("lint", ".", *BROKEN)
     write("values.yaml", {"replicas": 1})
