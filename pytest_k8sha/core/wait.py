@@ -89,6 +89,11 @@ def eventually(
         raise error.with_traceback(None)  # noqa: B904 - the library's frames are noise
 
 
+def await_no_problem(problem: Callable[[], str], *, goal: str, timeout: float, interval: float = 0.1) -> None:
+    """Like `eventually`, for a function that says what is still wrong, and returns an empty string when nothing is."""
+    eventually(problem, what=goal, timeout=timeout, interval=interval, accept=lambda text: not text, describe=str)
+
+
 def parallel_map(function: Callable[[Item], T], items: Iterable[Item], *, workers: int | None) -> list[T]:
     """Calls ``function`` for each item in a thread pool, and returns the results in the order of the items.
 

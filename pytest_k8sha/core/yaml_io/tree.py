@@ -102,6 +102,16 @@ class Node:
         is_integer = node is not None and isinstance(node.value, int) and not isinstance(node.value, bool)
         return node.value if is_integer and node is not None else None
 
+    def members_at(self, *names: str) -> list[Node]:
+        """Returns the members of the list at this path; nothing if there is no list."""
+        node = self.get(*names)
+        return node.members if node else []
+
+    def entries_at(self, *names: str) -> dict[str, Node]:
+        """Returns the members of the mapping at this path; nothing if there is no mapping."""
+        node = self.get(*names)
+        return node.entries if node else {}
+
     @property
     def entries(self) -> dict[str, Node]:
         """The members of a mapping; nothing for any other value."""
