@@ -328,6 +328,7 @@ NAMES = {
         for name in ("autoscaler_of", "binding_of", "namespace_in", "object_of", "user_of")
     },
     "reports.whatif.rows": {"objects_in": "reports.legacy_findings:objects_in"},
+    "reports.fault_table.evidence": {"moment": "reports.fields:moment"},
     "reports.timeline": {"Demand": "Clause", "LONGEST": "reports.fields:LONGEST"},
     "suites.availability.admission": {
         "ASSIGNED": "CLUSTER_ASSIGNED_FIELDS",

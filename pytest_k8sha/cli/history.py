@@ -111,8 +111,7 @@ def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
 def _show(result: History, command: str, *, details: bool) -> None:
     """``command`` prints the details."""
     from pytest_k8sha.reports.history import text
-    from pytest_k8sha.reports.screen import Part, cut, fit
-    from pytest_k8sha.reports.screen_lists import listing
+    from pytest_k8sha.reports.screen import Part, cut, fit, listing
     from pytest_k8sha.reports.terminal import ROWS
 
     opening = [f"{text.headline(result)}. {text.period(result)}", *text.warnings(result), text.states(result)]

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.coverage import Coverage
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, index, match, offenders
@@ -188,10 +189,7 @@ def coverage_of(results: dict[Key, list[Result]], findings: list[Offender]) -> d
 
 
 def by_key(model: ReportModel) -> dict[Key, list[Result]]:
-    groups: dict[Key, list[Result]] = {}
-    for result in (*model.results, *model.absent):
-        groups.setdefault((result.name, result.cluster), []).append(result)
-    return groups
+    return grouped(((result.name, result.cluster), result) for result in (*model.results, *model.absent))
 
 
 def _verdicts(comparison: Comparison, old: list[Result], new: list[Result], *, changed: bool) -> None:

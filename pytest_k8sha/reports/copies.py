@@ -22,9 +22,8 @@ def is_twin(facts: Mapping[str, Any]) -> bool:
 def notice(model: ReportModel) -> str:
     """Says which results are from a copy. Empty if none is."""
     results = [r for r in model.results if r.on_copy and r.verdict is not Verdict.NOT_EVALUATED]
-    results = [
-        r for r in results if r.findings or r.verdict is not Verdict.INCONCLUSIVE
-    ]  # the copy may not have started
+    # The copy may not have started.
+    results = [r for r in results if r.findings or r.verdict is not Verdict.INCONCLUSIVE]
     if not results:
         return ""
     copied = [cluster.name for cluster in model.clusters if cluster.on_copy]

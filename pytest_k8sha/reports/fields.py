@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field
@@ -34,6 +35,7 @@ Finite = Annotated[float, Field(strict=True, allow_inf_nan=False)]
 Text = Annotated[str, _Strict, AfterValidator(lambda text: text[:LONGEST]), Else("")]
 Words = Annotated[str, BeforeValidator(lambda value: "" if value is None else str(value)), Else("")]
 """A string of any length. Other values are converted to strings."""
+Texts = Annotated[tuple[Words, ...], Else(())]
 Count = Annotated[int, _Strict, Else(0)]
 Counts = Annotated[dict[Text, Annotated[int, _Strict, Else()]], Else({})]
 Number = Annotated[Finite | None, Else(None)]
@@ -41,3 +43,12 @@ Size = Annotated[Finite, Field(ge=0), Else(0.0)]
 Pair = Annotated[tuple[Number, Number], Else((None, None))]
 RecordedVerdict = Annotated[Verdict, Else(Verdict.INCONCLUSIVE)]
 """An unknown verdict is read as inconclusive, never as passed."""
+
+
+def moment(text: str) -> datetime | None:
+    """Parses a timestamp of a record, in UTC."""
+    try:
+        time = datetime.fromisoformat(text)
+        return (time if time.tzinfo else time.replace(tzinfo=UTC)).astimezone(UTC)
+    except (ValueError, OverflowError):
+        return None

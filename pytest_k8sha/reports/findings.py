@@ -12,6 +12,7 @@ from typing import Any
 
 from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports import copies, legacy_findings, narrowing
 from pytest_k8sha.reports.merge import recorded_result
@@ -282,9 +283,7 @@ class History:
     def __init__(self, earlier: ReportModel) -> None:
         self._foreign = foreign_clusters(earlier)
         self._uids = {cluster.name: cluster.uids for cluster in earlier.clusters}
-        self._findings: dict[tuple[str, str], list[Offender]] = {}
-        for offender in offenders(earlier):
-            self._findings.setdefault((offender.check, offender.cluster), []).append(offender)
+        self._findings = grouped(((offender.check, offender.cluster), offender) for offender in offenders(earlier))
 
     def date(self, result: dict[str, Any], uid: str = "") -> None:
         """Writes ``since`` into those findings of a result that are not new. ``uid`` is that of the cluster."""

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import missing_rights
 from pytest_k8sha.reports.labels import plural
@@ -72,10 +73,8 @@ def details(model: ReportModel) -> Iterator[str]:
         yield "partial (these checks have no verdict for some subjects):"
     for result in partial:
         yield from wrap(f"{_name(result, model)} {result.verdict}", "  ")
-        subjects: dict[str, list[str]] = {}
-        for finding in result.findings:
-            if finding.verdict in {Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE}:
-                subjects.setdefault(finding.seen, []).append(finding.subject)
+        unjudged = {Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE}
+        subjects = grouped((f.seen, f.subject) for f in result.findings if f.verdict in unjudged)
         for reason, names in subjects.items():
             yield from wrap(f"{', '.join(names)}: {reason}", "    - ")
         if result.unfinished:

@@ -11,7 +11,6 @@ import re
 from base64 import b64encode
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
@@ -24,6 +23,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.reports import copies, labels, skipped
 from pytest_k8sha.reports.availability import section
+from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.findings import foreign_clusters, of_result
 from pytest_k8sha.reports.fleet import fleet
 from pytest_k8sha.reports.model import (
@@ -240,12 +240,8 @@ def _environment() -> Environment:
 
 def when(text: str) -> str:
     """Formats a timestamp in UTC, to the second. Returns it unchanged if it cannot be parsed."""
-    try:
-        moment = datetime.fromisoformat(text)
-        moment = (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).astimezone(UTC)
-    except (ValueError, OverflowError):
-        return text
-    return moment.strftime("%Y-%m-%d %H:%M:%S UTC")
+    time = moment(text)
+    return f"{time:%Y-%m-%d %H:%M:%S} UTC" if time else text
 
 
 def _words(value: Any) -> str:
@@ -327,10 +323,8 @@ def _block(result: Result, budget: int) -> tuple[Block, int]:
     shown = broken[: min(shown_count, SUBJECTS_OPEN)]
     folded = broken[len(shown) : shown_count]
     omitted = max(result.failed_subjects if broken else 0, len(broken)) - shown_count
-    rule, remedy = (
-        _common(broken[:shown_count], name, own_text)
-        for name, own_text in (("rule", result.title), ("remedy", result.remedy))
-    )
+    rule = _common(broken[:shown_count], "rule", result.title)
+    remedy = _common(broken[:shown_count], "remedy", result.remedy)
     return Block(result, shown, folded, omitted, diagnostics, rule, remedy), cost
 
 
@@ -354,10 +348,8 @@ def _diagnostics(data: dict[str, Any]) -> list[tuple[str, str]]:
 def _matrix(model: ReportModel, anchors: dict[str, str]) -> Matrix:
     matrix = Matrix({}, {}, 0)
     fold = len(model.groups) > PASSED_FOLD
-    count = 0
-    for group in model.groups:
+    for count, group in enumerate(model.groups, 1):
         all_passed = all(result.verdict is Verdict.PASSED for result in group.results)
-        count += 1
         if count > MATRIX_ROWS and (all_passed or count > 4 * MATRIX_ROWS):
             matrix.omitted += 1
             continue

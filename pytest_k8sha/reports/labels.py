@@ -189,11 +189,9 @@ def advice(cluster: ClusterView) -> str:
                 return "Nothing to repair. Keep it that way: run the checks on a schedule."
             if totals.failed == 0:
                 return "Nothing failed. Find out why some checks were inconclusive."
-            return (
-                f"{repair}: the high pass rate does not mean that the cluster is safe."
-                if repair
-                else "Repair the few that failed."
-            )
+            if repair:
+                return f"{repair}: the high pass rate does not mean that the cluster is safe."
+            return "Repair the few that failed."
 
 
 def first_seen(result: Result) -> tuple[str, str]:
@@ -204,10 +202,8 @@ def first_seen(result: Result) -> tuple[str, str]:
         if not finding.accepted:
             return finding.subject, finding.seen
     if result.failed_subjects and findings and not result.accepted:
-        return (
-            "",
-            f"its findings are accepted, and not every subject was checked: {result.unfinished or 'see the record'}",
-        )
+        why = result.unfinished or "see the record"
+        return "", f"its findings are accepted, and not every subject was checked: {why}"
     return next(((finding.subject, finding.seen) for finding in findings), ("", result.reason))
 
 

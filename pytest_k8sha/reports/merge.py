@@ -22,7 +22,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
 from pytest_k8sha.reports import copies, owners, teams
 from pytest_k8sha.reports.failed_drills import FailedDrills
-from pytest_k8sha.reports.fields import Else
+from pytest_k8sha.reports.fields import Else, moment
 from pytest_k8sha.reports.model import (
     ClusterView,
     Digest,
@@ -40,6 +40,7 @@ _PATCHES: TypeAdapter[dict[str, RehearsedPatch]] = TypeAdapter(
     Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})]
 )
 
+_EARLIEST = datetime.min.replace(tzinfo=UTC)
 _NAMESPACE_OPTION = re.compile(r"--k8sha-namespace[= ](\S+)")
 
 Entry = tuple[datetime, int, str, Result]
@@ -132,7 +133,7 @@ class _Merger:
                 if "cause" in data:
                     self.causes[id(result)] = {"cause": data["cause"], "selected": data.get("selected")}
                 run.results += 1
-                self.results.append((run, (_moment(result.started), line["seq"], line["hash"], result)))
+                self.results.append((run, (moment(result.started) or _EARLIEST, line["seq"], line["hash"], result)))
             case "cluster":
                 self._cluster(_text(data.get("name")), line["time"], data, run)
             case "drill.start" | "drill.end":
@@ -230,14 +231,6 @@ def recorded_result(data: dict[str, Any], time: str, run: str) -> Result:
     result.on_copy |= result.check.startswith(copies.REHEARSALS)
     result.started = result.started or time
     return result
-
-
-def _moment(text: str) -> datetime:
-    try:
-        moment = datetime.fromisoformat(text)
-    except ValueError:
-        return datetime.min.replace(tzinfo=UTC)
-    return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
 
 
 def _text(value: object) -> str:

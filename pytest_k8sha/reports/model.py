@@ -14,8 +14,9 @@ from pytest_k8sha.core.errors import LOG
 from pytest_k8sha.core.finding import Finding as RuleFinding
 from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
-from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Words
+from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Texts, Words
 from pytest_k8sha.reports.run_view import Digest as Digest  # noqa: TC001
 from pytest_k8sha.reports.run_view import RunView as RunView  # noqa: TC001
 from pytest_k8sha.reports.run_view import Teardown as Teardown  # noqa: TC001
@@ -37,7 +38,6 @@ def severity_rank(severity: str) -> int:
     return int(Severity[severity.upper()]) if severity else 0
 
 
-_Texts = Annotated[tuple[Words, ...], Else(())]
 _Mapping = Annotated[dict[str, Any], Else()]
 _Severity = Annotated[
     str,
@@ -62,7 +62,7 @@ class Finding(RuleFinding):
     namespace: Words = field(default="", kw_only=True)
     team: Words = field(default="", kw_only=True)
     fix: Annotated[Fix | None, Else(None)] = field(default=None, kw_only=True, compare=False)
-    targets: _Texts = field(default=(), kw_only=True)
+    targets: Texts = field(default=(), kw_only=True)
     object: Annotated[ObjectRef | None, Else(None)] = field(default=None, kw_only=True, compare=False)
     related: Annotated[tuple[ObjectRef, ...], Else(())] = field(default=(), kw_only=True, compare=False)
     location: Annotated[Location, Else(Location())] = field(default=Location(), kw_only=True, compare=False)
@@ -136,7 +136,7 @@ class Result:
     suite: Words
     severity: _Severity
     impact: Words
-    controls: _Texts
+    controls: Texts
     why: Words
     remedy: Words
     cluster: Words
@@ -157,9 +157,9 @@ class Result:
     unfinished: Annotated[str | None, Else(None)] = None
     """Why a check ended before it had evaluated every subject. Empty if it finished, and None if the record does not
     say."""
-    namespaces: _Texts = ()
+    namespaces: Texts = ()
     """The namespaces that the run's ``--namespace`` named."""
-    teams: _Texts = ()
+    teams: Texts = ()
     """The teams that ``--team`` named."""
     left_out: Annotated[int | None, Else(None)] = None
     """How many failed subjects of other teams and namespaces it omits. None if it is not filtered."""
@@ -229,10 +229,7 @@ class Group:
 
     @cached_property
     def by_cluster(self) -> dict[str, list[Result]]:
-        clusters: dict[str, list[Result]] = {}
-        for result in self.results:
-            clusters.setdefault(result.cluster, []).append(result)
-        return clusters
+        return grouped((result.cluster, result) for result in self.results)
 
     @property
     def severity(self) -> str:
@@ -302,9 +299,7 @@ class ClusterView:
 
     @cached_property
     def suites(self) -> dict[str, Totals]:
-        suites: dict[str, list[Result]] = {}
-        for result in self.results:
-            suites.setdefault(result.suite, []).append(result)
+        suites = grouped((result.suite, result) for result in self.results)
         return {suite: Totals.of(suites[suite]) for suite in sorted(suites)}
 
     @cached_property
@@ -362,9 +357,7 @@ class ReportModel:
     @cached_property
     def groups(self) -> list[Group]:
         """The checks by suite and name."""
-        groups: dict[str, list[Result]] = {}
-        for result in self.results:
-            groups.setdefault(result.name, []).append(result)
+        groups = grouped((result.name, result) for result in self.results)
         by_name = [Group(name, results) for name, results in groups.items()]
         return sorted(by_name, key=lambda group: (group.suite, not group.newest.check, group.name))
 

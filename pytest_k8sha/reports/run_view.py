@@ -8,9 +8,7 @@ from typing import Annotated
 
 from pydantic import BeforeValidator
 
-from pytest_k8sha.reports.fields import Count, Else, Number, Words
-
-_Texts = Annotated[tuple[Words, ...], Else(())]
+from pytest_k8sha.reports.fields import Count, Else, Number, Texts, Words
 
 
 @dataclass
@@ -22,8 +20,8 @@ class RunView:
     shard: Words = ""
     tool_version: Words = ""
     python: Words = ""
-    argv: _Texts = ()
-    clusters: _Texts = ()
+    argv: Texts = ()
+    clusters: Texts = ()
     uids: Annotated[dict[str, str], Else({})] = field(default_factory=dict)
     """The UID of each cluster by name. Empty for a cluster that the run created."""
     started: str = ""
@@ -35,9 +33,9 @@ class RunView:
     results: Count = 0
     other_failures: Annotated[int | None, Else(None)] = None
     """The number of pytest failures without a result, such as tests without a cluster. None if unknown."""
-    namespaces: _Texts = ()
+    namespaces: Texts = ()
     """The values of ``--namespace``."""
-    teams: _Texts = ()
+    teams: Texts = ()
     """The values of ``--team``."""
 
 

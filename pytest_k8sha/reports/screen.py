@@ -12,6 +12,9 @@ from pytest_k8sha.core.text import one_line, printable
 
 COLUMNS = 100
 
+_LENGTHS = ((1, 1), (1, 2), (3, 2), (5, 2))
+"""How many entries are shown, and the rows of each."""
+
 
 @dataclass(frozen=True)
 class Part:
@@ -72,6 +75,16 @@ def wrap(text: str, first: str = "", *, limit: int | None = None, suffix: str = 
             lines = [*lines[: limit - 1], f"{commands.truncate(lines[limit - 1], kept).rstrip()}…"]
     lines[-1] = (lines[-1] + suffix).strip()
     return [printable((indent if number else first) + line) for number, line in enumerate(lines)]
+
+
+def listing(entries: Sequence[str], command: str) -> Part:
+    """Returns a part with the first entries. It counts the others, and gives the command that shows them."""
+
+    def first(count: int, limit: int) -> list[str]:
+        rest = [f"  and {len(entries) - count:,} more: {command}"] if entries[count:] else []
+        return [*(cut(entry, limit) for entry in entries[:count]), *rest]
+
+    return Part([(priority, first(*length)) for priority, length in enumerate(_LENGTHS)])
 
 
 def _lines(text: str, width: int) -> list[str]:

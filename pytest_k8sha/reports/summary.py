@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import damage_warning
 from pytest_k8sha.reports import copies, missing_rights, skipped
@@ -42,21 +43,14 @@ class Worst:
 
 def worst(model: ReportModel, n: int = 10) -> list[Worst]:
     """Returns the ``n`` worst failures, one per check and cluster: by severity, then by the number of subjects."""
-    by_check: dict[tuple[str, str], list[Result]] = {}
-    for group in model.open_failures:
-        for result in group.of(Verdict.FAILED):
-            if result.accepted:
-                continue
-            by_check.setdefault((group.name, result.cluster), []).append(result)
-    rows: list[tuple[int, int, Worst]] = []
+    failed = (result for group in model.open_failures for result in group.of(Verdict.FAILED))
+    by_check = grouped(((result.name, result.cluster), result) for result in failed if not result.accepted)
+    rows = []
     for (name, cluster), results in by_check.items():
-        subject, observed = first_seen(results[0])
         count = max(1, sum(result.open_subjects for result in results))
         severity = max((result.severity for result in results), key=severity_rank)
-        row = Worst(severity, name, results[0].title, cluster, subject, observed, count - 1)
-        rows.append((-severity_rank(severity), -count, row))
-    rows.sort(key=lambda row: (row[0], row[1], row[2].check, row[2].cluster))
-    return [row for _, _, row in rows[:n]]
+        rows.append(Worst(severity, name, results[0].title, cluster, *first_seen(results[0]), count - 1))
+    return sorted(rows, key=lambda row: (-severity_rank(row.severity), -row.more, row.check, row.cluster))[:n]
 
 
 def lines(model: ReportModel, n: int = 5, *, earlier: ReportModel | None = None) -> list[str]:

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports.model import WORST_FIRST
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
@@ -106,8 +109,8 @@ class Shown:
 
 def drawn(results: Iterable[Result]) -> list[Shown]:
     """The tables of all results, those of failed results first, within the budget of a report."""
-    order = (Verdict.FAILED, Verdict.INCONCLUSIVE, Verdict.PASSED, Verdict.NOT_EVALUATED)
-    with_tables = sorted((r for r in results if r.tables), key=lambda r: (order.index(r.verdict), r.name, r.cluster))
+    with_tables = [result for result in results if result.tables]
+    with_tables.sort(key=lambda result: (WORST_FIRST.index(result.verdict), result.name, result.cluster))
     budget = _Budget(BUDGET, GRID_CELLS)
     return [Shown(r, [_draw(name, rows, budget) for name, rows in r.tables.items()]) for r in with_tables]
 
@@ -189,26 +192,16 @@ def _count(rows: Rows) -> list[tuple[str, Verdict | None, int]]:
 
 def _grid(rows: Rows, budget: _Budget) -> Grid | None:
     """Arranges the rows by source and target. Returns None if the report's budget of grid cells is used up."""
-    paths: dict[tuple[Place, Place], list[Mapping[str, Any]]] = {}
-    for row in rows:
-        paths.setdefault((_place(row, "source"), _place(row, "target")), []).append(row)
+    paths = grouped(((_place(row, "source"), _place(row, "target")), row) for row in rows)
     sources, hidden_sources = _chosen(paths, 0)
     targets, hidden_targets = _chosen(paths, 1)
     budget.cells -= len(sources) * len(targets)
     if budget.cells < 0:
         return None
-    groups: list[tuple[str, int]] = []
-    for target in targets:
-        if groups and groups[-1][0] == target.group:
-            groups[-1] = (target.group, groups[-1][1] + 1)
-        else:
-            groups.append((target.group, 1))
+    groups = [(group, len(list(members))) for group, members in groupby(target.group for target in targets)]
     drawn_rows = [(source, [_square(paths.get((source, target), [])) for target in targets]) for source in sources]
-    hidden = [
-        f"{count:,} further {side}"
-        for count, side in ((hidden_sources, "sources"), (hidden_targets, "targets"))
-        if count
-    ]
+    sides = {"sources": hidden_sources, "targets": hidden_targets}
+    hidden = [f"{count:,} further {side}" for side, count in sides.items() if count]
     return Grid(targets, groups, drawn_rows, " and ".join(hidden))
 
 
@@ -236,16 +229,12 @@ def _square(rows: Rows) -> Square:
         return Square(None)
     different = [row for row in rows if _differs(row)]
     if different:
-        return Square(
-            Verdict.FAILED,
-            _common_value(different, "observed"),
-            f"not {_common_value(different, 'expected')}, {len(different)}/{len(rows)}",
-        )
+        note = f"not {_common_value(different, 'expected')}, {len(different)}/{len(rows)}"
+        return Square(Verdict.FAILED, _common_value(different, "observed"), note)
     unproved = [row for row in rows if _verdict(row) is Verdict.INCONCLUSIVE]
     if unproved:
-        return Square(
-            Verdict.INCONCLUSIVE, _common_value(unproved, "observed"), f"{len(unproved)}/{len(rows)} not proved"
-        )
+        note = f"{len(unproved)}/{len(rows)} not proved"
+        return Square(Verdict.INCONCLUSIVE, _common_value(unproved, "observed"), note)
     kept = [row for row in rows if _verdict(row) is Verdict.PASSED]
     if not kept:
         return Square(None, UNDEFINED)

@@ -209,12 +209,9 @@ class Overview:
             scope = ("partial " if fix_text.unresolved(problem) else "") + "fix" + f" for 1 of {count}" * (count > 1)
             text = f"{scope} on {problem.cluster or 'no specific cluster'}: {problem.fix.summary}"
             description = wrap(text, _INDENT, suffix=f" All: {fix_command}" if count > 1 else "")
+            is_printable = rows(shown_commands) <= COMMAND_ROWS and all(map(can_be_printed, shown_commands))
             # The summary states the side effects, so a command is shown only with all of it.
-            if (
-                len(description) <= 3
-                and rows(shown_commands) <= COMMAND_ROWS
-                and all(map(can_be_printed, shown_commands))
-            ):
+            if is_printable and len(description) <= 3:
                 return [*description, *shown_commands]
         if not (item.remedy or problem.remedy):
             return []

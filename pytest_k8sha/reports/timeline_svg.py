@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.reports.timeline import Timeline, interval
@@ -70,7 +71,7 @@ class _Drawing:
     def __init__(self, line: Timeline) -> None:
         self._line = line
         marks = [m for f in line.faults for m in (f.start, f.end, f.undone) if m is not None]
-        self._until = max(line.seconds, *marks, 1e-3) if marks else max(line.seconds, 1e-3)
+        self._until = max(line.seconds, *marks, 1e-3)
         self._made = Picture()
         self._y = 4.0
 
@@ -155,10 +156,10 @@ class _Drawing:
         line = self._line
         measured = [v for v in line.most if v is not None]
         top = max([*measured, 1e-3])
-        limits = [d for d in line.objective if d.figure.startswith("p") and d.limit is not None]
+        limits = [(c.text, c.limit) for c in line.objective if c.figure.startswith("p") and c.limit is not None]
         # A limit near the measured latencies sets the scale. One far above them would flatten the plot.
-        near = [d for d in limits if d.limit is not None and d.limit * 1000 <= 4 * top]
-        top = max([top, *(d.limit * 1000 for d in near if d.limit is not None)])
+        near = [(text, limit) for text, limit in limits if limit * 1000 <= 4 * top]
+        top = max([top, *(limit * 1000 for _, limit in near)])
         base = self._y + LATENCY
         self._name("latency", self._y + LATENCY / 2 + 4)
         self._made.labels.append(Label(LEFT - 10, self._y + 10, milliseconds(top), "end", "tl-small"))
@@ -178,10 +179,9 @@ class _Drawing:
             pen = "L"
         self._made.paths.append(Path("".join(bars), "tl-most"))
         self._made.paths.append(Path("".join(middle), "tl-half"))
-        for clause in near:
-            assert clause.limit is not None  # noqa: S101 - filtered above
-            y = round(base - LATENCY * clause.limit * 1000 / top, 1)
-            self._made.boxes.append(Box(LEFT, y, WIDTH - LEFT - RIGHT, 1.2, "tl-limit", f"objective: {clause.text}"))
+        for text, limit in near:
+            y = round(base - LATENCY * limit * 1000 / top, 1)
+            self._made.boxes.append(Box(LEFT, y, WIDTH - LEFT - RIGHT, 1.2, "tl-limit", f"objective: {text}"))
         for counts, kind, label in ((line.failed, "tl-down", "failed"), (line.missed, "tl-missed", "missed")):
             for first, last, count in _runs(counts):
                 title = f"{count} {label}"
@@ -228,12 +228,6 @@ def _nice(least: float) -> float:
 
 def _runs(counts: tuple[int, ...]) -> list[tuple[int, int, int]]:
     """Returns the first index, last index and sum of each run of positive numbers."""
-    runs: list[tuple[int, int, int]] = []
-    for index, count in enumerate(counts):
-        if count <= 0:
-            continue
-        if runs and runs[-1][1] == index - 1:
-            runs[-1] = (runs[-1][0], index, runs[-1][2] + count)
-        else:
-            runs.append((index, index, count))
-    return runs
+    groups = groupby(range(len(counts)), lambda index: counts[index] > 0)
+    runs = [list(indexes) for is_positive, indexes in groups if is_positive]
+    return [(run[0], run[-1], sum(counts[index] for index in run)) for run in runs]

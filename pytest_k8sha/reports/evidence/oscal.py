@@ -16,6 +16,7 @@ from urllib.parse import quote
 from pytest_k8sha import __version__
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import labels
 from pytest_k8sha.reports.drill import DrillReport
@@ -121,9 +122,7 @@ class _Assessment:
         return {"uuid": str(uuid.uuid4()), "metadata": metadata}
 
     def _reviewed_controls(self) -> _Json:
-        frameworks: dict[str, list[_Json]] = {}
-        for control in self.controls:
-            frameworks.setdefault(control.partition(":")[0], []).append({"control-id": control_id(control)})
+        frameworks = grouped((name.partition(":")[0], {"control-id": control_id(name)}) for name in self.controls)
         of_checks = "Each check declares its own controls, which a compliance owner has to confirm."
         return {
             "description": _markup(f"{self.mapping.confirmation if self.drill else ''} {of_checks}"),

@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.reports import legacy_findings
 
 if TYPE_CHECKING:
+    from datetime import datetime
+
     from pytest_k8sha.core.model import ObjectRef
 
 FAULTS = ("pod", "update", "drain", "node", "zone", "dependency", "restore")
@@ -67,15 +68,6 @@ class Evidence:
     """What failed, or the limits of a proof."""
     sufficient: bool = True
     """False if a pass only cancels an earlier failure of the same source, and proves nothing by itself."""
-
-
-def moment(text: str) -> datetime | None:
-    """Parses a timestamp of a record, in UTC."""
-    try:
-        time = datetime.fromisoformat(text)
-        return (time if time.tzinfo else time.replace(tzinfo=UTC)).astimezone(UTC)
-    except (ValueError, OverflowError):
-        return None
 
 
 def identity(facts: Mapping[str, Any]) -> str:

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.coverage import Workloads
 from pytest_k8sha.reports.fault_table import commands, drills, trials
-from pytest_k8sha.reports.fault_table.evidence import FAULTS, Evidence, Ref, identity, moment
+from pytest_k8sha.reports.fault_table.evidence import FAULTS, Evidence, Ref, identity
+from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.owners import Owners
 
@@ -134,9 +135,8 @@ class Collector:
                     "its record shows no fault that affected a workload. A drill names its workload with "
                     "`probe.ready` or `service: NAMESPACE/NAME`"
                 )
-            self._notes[f"The drill {drill.plan.name} of {drill.started:%Y-%m-%d} is not in the table: {reason}."] = (
-                None
-            )
+            note = f"The drill {drill.plan.name} of {drill.started:%Y-%m-%d} is not in the table: {reason}."
+            self._notes[note] = None
 
     def _note_copy(self, name: str) -> None:
         self._notes[f"Results on a copy of {name} are not in the table: they prove no fault for the cluster."] = None

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.reports import copies, exposure
 from pytest_k8sha.reports.exceptions import Rule, covering
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from pytest_k8sha.reports.fault_table.evidence import Ref
-    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.history.nights import Sources
 
 
@@ -65,10 +65,10 @@ def build(
     Raises `UsageError` for a team or namespace that no record has.
     """
     tracker, collector, owners, now = Tracker(), Collector(), _LatestTeams(), clock.wall()
-    copy_notice = ""
+    selection, copy_notice = Selection.of(teams, namespaces), ""
     for night, model in sources.load():
         before_night()
-        _add_exposures(model, Selection.of(teams, namespaces))
+        _add_exposures(model, selection)
         tracker.add(night.name, night.started, model)
         collector.add_run(model)
         copy_notice = copies.notice(model) or copy_notice
@@ -78,21 +78,18 @@ def build(
     for case in cases:
         case.team = case.team or owners.of(case.cluster, case.namespace, case.object)
 
-    def selected(team: str, namespace: str) -> bool:
-        return (not teams or team in teams) and (not namespaces or namespace in namespaces)
-
-    if teams or namespaces:
+    if selection:
         rows = collector.table(owners.of_workload).rows
         _require("team", teams, {case.team for case in cases} | {row.team for row in rows})
         _require("namespace", namespaces, {case.namespace for case in cases} | {r.workload.namespace for r in rows})
-    cases = [case for case in cases if selected(case.team, case.namespace)]
+    cases = [case for case in cases if selection.includes(case.namespace, case.team)]
     open_cases = [case for case in cases if case.findings]
     history = History(
         today=now.date(),
         points=_points(tracker.nights, cases, now),
         open=sorted(open_cases, key=lambda case: (-severity_rank(case.severity), case.since, case.title)),
         closed=sorted((c for c in cases if c.closed), key=lambda case: case.closed or now, reverse=True),
-        faults=collector.table(owners.of_workload, selected),
+        faults=collector.table(owners.of_workload, lambda team, namespace: selection.includes(namespace, team)),
         teams=tuple(teams),
         namespaces=tuple(namespaces),
         hidden=len(tracker.open) - len(open_cases),
@@ -121,9 +118,9 @@ def _require(option: str, values: Sequence[str], allowed: set[str]) -> None:
 
 
 def _add_drills(sources: Sources, collector: Collector) -> None:
-    folders: dict[Path, list[Path]] = {}
-    for path in sources.drills:
-        folders.setdefault(path.parent, []).append(path)  # a resumed drill has several records
+    folders = grouped(
+        (path.parent, path) for path in sources.drills
+    )  # a resumed drill has several records  # a resumed drill has several records
     for folder, paths in folders.items():
         try:
             for drill in drill_record.load(*paths):
@@ -160,12 +157,9 @@ def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point
 def _apply(history: History, path: Path, rules: list[Rule]) -> None:
     """Marks the accepted problems, and lists the exceptions that expire. An accepted problem is still open."""
     history.exceptions_file = str(path)
-    by_check: dict[str, list[Rule]] = {}
-    for rule in rules:
-        by_check.setdefault(rule.check, []).append(rule)
-    peers: dict[tuple[str, str], list[Offender]] = {}
-    for offender in (finding.offender for case in history.open for finding in case.findings.values()):
-        peers.setdefault((offender.check, offender.cluster), []).append(offender)
+    by_check = grouped((rule.check, rule) for rule in rules)
+    offenders = (finding.offender for case in history.open for finding in case.findings.values())
+    peers = grouped(((offender.check, offender.cluster), offender) for offender in offenders)
     covered: dict[int, dict[Case, None]] = {}
     superseded: set[int] = set()
     for case in history.open:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.safety.hash_chain import Reader
-from pytest_k8sha.reports.fault_table.evidence import moment
+from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.merge import merge_files
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.reports.compare import Key, continued
-from pytest_k8sha.reports.fault_table.evidence import moment
 from pytest_k8sha.reports.fault_table.trials import TRIALS
+from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, index
 from pytest_k8sha.reports.findings import match as match_findings
 from pytest_k8sha.reports.history.reevaluation import Reevaluation

@@ -14,8 +14,7 @@ from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.model import SEVERITIES
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
-from pytest_k8sha.reports.screen import Part, cut, fit, rows
-from pytest_k8sha.reports.screen_lists import listing
+from pytest_k8sha.reports.screen import Part, cut, fit, listing, rows
 from pytest_k8sha.reports.terminal import Overview, reference
 
 if TYPE_CHECKING:
