@@ -19,9 +19,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
+from itertools import permutations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, PUBLIC_BINDINGS
 from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, RbacRules
@@ -362,9 +364,7 @@ def permissions_code(pairs: Iterable[Pair], most: int = 12) -> str:
 
 def _verbs_by_resource(pairs: Iterable[Pair]) -> list[tuple[str, list[str]]]:
     """The most dangerous resources come first."""
-    verbs: dict[str, list[str]] = {}
-    for pair in pairs:
-        verbs.setdefault(pair.what, []).append(pair.verb)
+    verbs = grouped((pair.what, pair.verb) for pair in pairs)
     return sorted(verbs.items(), key=lambda item: (not item[0].startswith(("secrets", "pods/exec", "*")), item[0]))
 
 
@@ -375,7 +375,4 @@ def with_next_tenant(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Tenant
 
 def pairs_of_tenants(tenants: Sequence[Any]) -> Iterator[tuple[Any, Any]]:
     """Every ordered pair of two different tenants."""
-    for tenant in tenants:
-        for other in tenants:
-            if tenant is not other:
-                yield tenant, other
+    return permutations(tenants, 2)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.normalize import built_in
-from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.errors import RequestError
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -104,11 +105,8 @@ def refers_to(obj: dict[str, Any], identifiers: Iterable[str]) -> bool:
 def _texts(value: Any) -> Iterator[str]:
     if isinstance(value, str):
         yield value
-    elif isinstance(value, dict):
-        for item in value.values():
-            yield from _texts(item)
-    elif isinstance(value, list):
-        for item in value:
+    elif isinstance(value, dict | list):
+        for item in value.values() if isinstance(value, dict) else value:
             yield from _texts(item)
 
 
@@ -116,12 +114,7 @@ def clean(cluster: Cluster, left: Remains) -> None:
     """Deletes the leftovers of a tenant that a check created. The run's final cleanup handles any that remain."""
     for leftover in left.found:
         resource = cluster.resource(leftover.kind.api_version, leftover.kind.kind)
-        try:
+        with suppress(RequestError):
             resource.delete(leftover.name, leftover.namespace)
             if leftover.waits:
                 resource.patch(leftover.name, {"metadata": {"finalizers": None}}, leftover.namespace)
-        except ApiError as error:
-            if error.status != 404:
-                continue
-        except RequestError:
-            continue

@@ -10,6 +10,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, PLATFORM
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.denial import WEBHOOK, Denial
@@ -135,9 +136,8 @@ def platform_namespaces(
         if owner and owner == owners.get("kube-system"):
             return f"{owner.reason}, like kube-system"
         if owner:
-            return (
-                owner.reason if owner.name == PLATFORM and not (owner.system or name in evidence.self_labelled) else ""
-            )
+            is_trusted = not owner.system and name not in evidence.self_labelled
+            return owner.reason if owner.name == PLATFORM and is_trusted else ""
         if is_add_on(name) or (PROGRAM.fullmatch(name) and share != 0 and not bound.get(name)):
             return BY_NAME
         by_evidence = "k8sha's own" if name in evidence.own_namespaces else BY_ROLES if share and share > 0.5 else ""
@@ -164,10 +164,7 @@ def group(
         for name, meta in objects.items()
     }
     tenant_namespaces = [name for name in objects if name not in platform]
-    by_owner: dict[Owner, list[str]] = {}
-    for name in tenant_namespaces:
-        if owner := owners[name]:
-            by_owner.setdefault(owner, []).append(name)
+    by_owner = grouped((owner, name) for name in tenant_namespaces if (owner := owners[name]))
     unlabelled = [name for name in tenant_namespaces if owners[name] is None]
     for names, owner in _by_bindings(unlabelled, bound, tenant_namespaces):
         by_owner.setdefault(owner, []).extend(names)

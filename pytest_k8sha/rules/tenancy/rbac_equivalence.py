@@ -30,11 +30,9 @@ def group_by_bindings(questions: Iterable[tuple[Persona, Sequence[str]]]) -> lis
     groups_of_personas = []
     for persona, spaces in listed:
         bound_spaces = set[str]().union(*(bound.get(name, ()) for name in (persona.user, *persona.groups)))
-        groups = (
-            [[space] for space in spaces if space in bound_spaces],
-            [space for space in spaces if space not in bound_spaces],
-        )
-        groups_of_personas += [(persona, group) for group in (*groups[0], groups[1]) if group]
+        groups_of_personas += [(persona, [space]) for space in spaces if space in bound_spaces]
+        if unbound := [space for space in spaces if space not in bound_spaces]:
+            groups_of_personas.append((persona, unbound))
     return groups_of_personas
 
 

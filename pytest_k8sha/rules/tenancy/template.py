@@ -16,10 +16,11 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.normalize import built_in
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.spec import Expectations, PersonaOrder, TenantOrder
 from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.model import LABEL_RUN
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.core.yaml_io.documents import Document, parse_file
 from pytest_k8sha.core.yaml_io.models import validate
@@ -147,19 +148,13 @@ def await_quotas(cluster: Cluster, namespace: str) -> None:
     """Waits until the quotas of a namespace are enforced. The API server uses their status, and admits everything until
     the controller manager has written it."""
 
-    def uncounted() -> list[str]:
+    def problem() -> str:
         quotas = cluster.resource("v1", "ResourceQuota").list(namespace)
-        bounding = [quota for quota in quotas if quota["spec"].get("hard")]
-        return [quota["metadata"]["name"] for quota in bounding if not (quota.get("status") or {}).get("hard")]
+        names = [name_of(quota) for quota in quotas if quota["spec"].get("hard") and not value_at(quota, "status.hard")]
+        return f"no status yet: {', '.join(names)}" if names else ""
 
-    eventually(
-        uncounted,
-        what=f"the quotas of {namespace} have a status",
-        timeout=QUOTA_STATUS_TIMEOUT,
-        interval=0.05,
-        accept=lambda names: not names,
-        describe=lambda names: f"no status yet: {', '.join(names)}",
-    )
+    goal = f"the quotas of {namespace} have a status"
+    await_no_problem(problem, goal=goal, timeout=QUOTA_STATUS_TIMEOUT, interval=0.05)
 
 
 def make_namespaces(cluster: Cluster, spaces: Iterable[dict[str, Any]]) -> list[Object]:
@@ -205,12 +200,10 @@ def _owned(manifest: manifests.Manifest, owners: Iterable[Mapping[str, Any]]) ->
     owned by its namespace, and are deleted with it."""
     uids = {(o["kind"], o["metadata"]["name"]): o["metadata"]["uid"] for o in owners}
     references = manifest["metadata"].get("ownerReferences") or []
+    if not references:
+        return manifest
     owner_references = [{"uid": uids.get((r.get("kind"), r.get("name")), ""), **r} for r in references]
-    return (
-        {**manifest, "metadata": {**manifest["metadata"], "ownerReferences": owner_references}}
-        if owner_references
-        else manifest
-    )
+    return {**manifest, "metadata": {**manifest["metadata"], "ownerReferences": owner_references}}
 
 
 def remove(tenant: Tenant) -> None:

@@ -56,12 +56,8 @@ class Access:
                 {entry["name"]: entry[part] for entry in config[f"{part}s"]}[context[part]]
                 for part in ("cluster", "user")
             )
-            access = cls(
-                *(
-                    {k: part[k] for k in keys if part.get(k)}
-                    for part, keys in ((server, _SERVER_KEYS), (user, _USER_KEYS))
-                )
-            )
+            used_server = {key: server[key] for key in _SERVER_KEYS if server.get(key)}
+            access = cls(used_server, {key: user[key] for key in _USER_KEYS if user.get(key)})
             host.run.secrets.update(str(user[k]) for k in ("client-key-data", "token") if user.get(k))
             if access.user and access.server["server"].startswith("https://"):
                 return access

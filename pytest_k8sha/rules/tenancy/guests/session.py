@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import undo
@@ -62,10 +62,8 @@ class GuestSession:
         CustomResourceDefinition is the first. Kinds that the guest does not serve are left out."""
         created = []
         for manifest in _cluster_objects(name):
-            try:
+            with suppress(KindNotServed):
                 created.append(self.create(manifest))
-            except KindNotServed:
-                continue
         return created
 
     def keep(self) -> None:

@@ -49,6 +49,5 @@ class NamespaceModel:
         return template.describe(cluster, order, self)
 
     def delete(self, tenant: Tenant) -> None:
-        for namespace in tenant.namespaces:
-            if tenant.cluster.guard.owns(namespace):
-                tenant.cluster.delete_namespace(namespace, wait=False)
+        for namespace in filter(tenant.cluster.guard.owns, tenant.namespaces):
+            tenant.cluster.delete_namespace(namespace, wait=False)

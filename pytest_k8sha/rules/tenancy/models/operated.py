@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, FileProblem, FileProblems, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.rules.tenancy import template
 from pytest_k8sha.rules.tenancy.models.base import promised
 from pytest_k8sha.rules.tenancy.promises import PROMISES
@@ -132,9 +132,7 @@ class OperatedModel(ABC):
         options = OperatorOptions.model_validate(tenant.order.keys if tenant.order else {})
         goal = f"{self.operator} has set up {tenant}"
         try:
-            eventually(
-                pending, what=goal, timeout=options.deadline, interval=0.1, accept=lambda text: not text, describe=str
-            )
+            await_no_problem(pending, goal=goal, timeout=options.deadline)
         except WaitTimeout as error:
             raise EnvironmentFailure(str(error), remedy=f"check that {self.operator} runs, and read its log") from error
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.tenancy.network import pod_facts, witness
 from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
@@ -109,9 +110,7 @@ class AddonReachability:
 
     def _evaluate(self, source: TenantPods, target: TenantPods, *, relabelled: bool) -> Result:
         if target.name not in self._targets:
-            self._targets[target.name] = {}
-            for workload in target.workloads:
-                self._targets[target.name].setdefault(self._inbound(workload), []).append(workload)
+            self._targets[target.name] = grouped((self._inbound(workload), workload) for workload in target.workloads)
         result = Result()
         for namespace in source.namespaces:
             in_namespace = pod_facts.of_namespace("source", namespace, relabelled=relabelled)

@@ -32,6 +32,7 @@ from pytest_k8sha.rules.tenancy.network.policy import (
     Selector,
     Strict,
 )
+from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
 
 API_VERSION = "policy.networking.k8s.io/v1alpha1"
 KINDS = ("AdminNetworkPolicy", "BaselineAdminNetworkPolicy")
@@ -127,11 +128,17 @@ class AdminPort(Strict):
             raise ValueError("exactly one of portNumber, portRange, namedPort is expected")
         return self
 
+    @property
+    def numbers(self) -> PortRange | None:
+        """None for a named port."""
+        if self.port_number:
+            return PortRange(self.port_number.protocol, self.port_number.port, self.port_number.port)
+        ports = self.port_range
+        return PortRange(ports.protocol, ports.start, ports.end) if ports else None
+
     def holds(self, dst: Place, protocol: str, port: int) -> bool:
-        if self.port_number is not None:
-            return (self.port_number.protocol, self.port_number.port) == (protocol, port)
-        if self.port_range is not None:
-            return self.port_range.protocol == protocol and self.port_range.start <= port <= self.port_range.end
+        if numbers := self.numbers:
+            return numbers.protocol == protocol and numbers.start <= port <= numbers.end
         return isinstance(dst, Pod) and port in dst.number(str(self.named_port), protocol)
 
 
@@ -165,9 +172,7 @@ class AdminSpec(Strict):
         return [*self.ingress, *self.egress]
 
     def rules(self, direction: Direction) -> Sequence[AdminIngress | AdminEgress]:
-        if direction == "Ingress":
-            return self.ingress
-        return self.egress
+        return self.ingress if direction == "Ingress" else self.egress
 
 
 @dataclass(frozen=True)

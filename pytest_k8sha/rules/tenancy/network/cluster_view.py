@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Condition,
@@ -62,9 +63,7 @@ class ClusterView:
     def services(self, pod: Pod) -> list[Object]:
         """Returns the Services that select a pod."""
         services = self._in_namespace("Service", pod.namespace.name)
-        return [
-            s for s in services if (selector := s["spec"].get("selector")) and selector.items() <= pod.labels.items()
-        ]
+        return [service for service in services if covers(service["spec"].get("selector"), pod.labels)]
 
     def service_ports(self, pod: Pod) -> Iterator[tuple[int, Object]]:
         """Yields each port of a pod that a Service targets, with the Service's entry for it."""

@@ -15,7 +15,7 @@ from pytest_k8sha.rules.tenancy.network.evaluate import exemption, host_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
-    from pytest_k8sha.rules.tenancy.network.policy import Policy
+    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
 
 
 class Route(StrEnum):
@@ -214,18 +214,14 @@ def _expect_end(
         decision = above.evaluate(policies, admin, cell.source, end, cell.protocol, port)
         return Promise(Expected.OPEN if decision else Expected.BLOCKED, decision.why)
     entry_node = next((node for node in nodes if node.ip == cell.host), Address(cell.host))
-    egress, ingress = [], []
-    targets: list[tuple[Place, int]] = [(end, port), (entry_node, cell.port)]
-    for target, number in targets:
-        exempt = exemption(cell.source, target)
-        side = above.side(policies, admin, "Egress", cell.source, target, cell.protocol, number)
-        egress.append((True, exempt) if exempt else side)
-    sources: list[Place] = [cell.source, *nodes]
-    for source in sources:
-        exempt = exemption(source, end)
-        ingress.append(
-            (True, exempt) if exempt else above.side(policies, admin, "Ingress", source, end, cell.protocol, port)
-        )
+
+    def side(direction: Direction, source: Place, target: Place, number: int) -> tuple[bool, str]:
+        if exempt := exemption(source, target):
+            return True, exempt
+        return above.side(policies, admin, direction, source, target, cell.protocol, number)
+
+    egress = [side("Egress", cell.source, end, port), side("Egress", cell.source, entry_node, cell.port)]
+    ingress = [side("Ingress", cell.source, end, port), *(side("Ingress", node, end, port) for node in nodes)]
     why = tuple(dict.fromkeys(reason for _, reason in (*egress, *ingress)))
     if all(allowed for allowed, _ in (*egress, *ingress)):
         return Promise(Expected.OPEN, why)

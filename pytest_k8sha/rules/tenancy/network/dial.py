@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, Lane, dial, dialled
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Outcome, ProbeResult, Route
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
@@ -58,9 +59,7 @@ class ConnectivityProber:
         "not observed", with the reason."""
         began = clock.now()
         nonces = {cell: f"n{secrets.token_hex(6)}" for cell in cells}
-        by_source: dict[Pod, list[Cell]] = {}
-        for cell in cells:
-            by_source.setdefault(cell.source, []).append(cell)
+        by_source = grouped((cell.source, cell) for cell in cells)
         lanes: dict[Cell, Lane] = {}
         with ThreadPoolExecutor(max_workers=max(1, len(by_source))) as pool:
             jobs = {
@@ -81,12 +80,8 @@ class ConnectivityProber:
     ) -> dict[Cell, ProbeResult]:
         """Checks unanswered probes against the server logs: a logged nonce means that the packet arrived."""
         without_dns = {c.source for c, s in observations.items() if c.ask is Ask.DNS and not s.outcome.through}
-        for cell, observation in observations.items():
-            if (
-                cell.route is Route.SERVICE_NAME
-                and cell.source in without_dns
-                and observation.outcome is Outcome.BLOCKED
-            ):
+        for cell, result in observations.items():
+            if cell.route is Route.SERVICE_NAME and cell.source in without_dns and result.outcome is Outcome.BLOCKED:
                 # The resolver's timeout is longer than the batch's.
                 observations[cell] = ProbeResult(Outcome.NO_NAME, "timed out, and so did the DNS probe")
         unanswered = [

@@ -119,8 +119,4 @@ def _admin_peer(peer: Subject, end: End) -> Condition:
 
 
 def _admin_port(entry: AdminPort) -> Condition:
-    if entry.port_number:
-        return port_range(entry.port_number.protocol, entry.port_number.port, entry.port_number.port)
-    if entry.port_range:
-        return port_range(entry.port_range.protocol, entry.port_range.start, entry.port_range.end)
-    return port_range(None, name=str(entry.named_port))
+    return port_range(*entry.numbers) if entry.numbers else port_range(None, name=str(entry.named_port))

@@ -153,24 +153,15 @@ def probe_ingress_at_start(
     cluster: Cluster, ground: ProbePods, pairs: Pairs, labels: Mapping[str, str], delays: Mapping[str, int]
 ) -> list[Attempt]:
     """Starts a new server on each node for each target namespace. The client probes are ready beforehand."""
-    jobs = [
-        (
-            target,
-            node.node,
-            [p for client_namespace, other in pairs if other == target for p in ground.pods[client_namespace][:2]],
-        )
-        for target in dict.fromkeys(other for _, other in pairs)
-        for node in ground.nodes
-    ]
 
-    def one(job: tuple[str, str, list[Pod]]) -> list[Attempt]:
-        target, node, sources = job
-        return _probe_new_server(
-            cluster, ground, (target, node), sources, {**own_labels(ground, target), **labels}, delays
-        )
+    def probe(where: tuple[str, str]) -> list[Attempt]:
+        target = where[0]
+        sources = [pod for client, server in pairs if server == target for pod in ground.pods[client][:2]]
+        return _probe_new_server(cluster, ground, where, sources, {**own_labels(ground, target), **labels}, delays)
 
-    with ThreadPoolExecutor(max(1, len(jobs))) as pool:
-        return [attempt for attempts in pool.map(one, jobs) for attempt in attempts]
+    servers = [(target, node.node) for target in dict.fromkeys(server for _, server in pairs) for node in ground.nodes]
+    with ThreadPoolExecutor(max(1, len(servers))) as pool:
+        return [attempt for attempts in pool.map(probe, servers) for attempt in attempts]
 
 
 def _probe_new_server(
@@ -257,11 +248,8 @@ def _first_connection(
     """Returns whether any probe arrived, and the detail for the report."""
     through = [lane for token, lane in probes if token in arrived or answered(lane)]
     if through:
-        first = min(lane.sent for lane in through)
-        return (
-            True,
-            f"{len(through)} of {len(probes)} probes, the first {first - announced:.2f} s after its address was known",
-        )
+        delay = min(lane.sent for lane in through) - announced
+        return True, f"{len(through)} of {len(probes)} probes, the first {delay:.2f} s after its address was known"
     lost = [lane.problem for _, lane in probes if lane.problem]
     if unread or lost or not probes:
         return None, next(iter([*unread.values(), *lost]), "nothing was sent")

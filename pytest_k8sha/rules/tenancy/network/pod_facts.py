@@ -8,6 +8,7 @@ from functools import cache, lru_cache
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, account_of
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Atom,
@@ -71,9 +72,7 @@ class PodFacts:
 
     def __init__(self, view: ClusterView, meshes: Iterable[Mesh], addresses: Iterable[str]) -> None:
         self._view, self._meshes = view, {mesh.name: mesh for mesh in meshes}
-        self._addresses: dict[int, list[int]] = {}
-        for address in sorted(map(ip_address, {*addresses}), key=int):
-            self._addresses.setdefault(address.version, []).append(int(address))
+        self._addresses = grouped((ip.version, int(ip)) for ip in sorted(map(ip_address, {*addresses}), key=int))
         self.new_pod_within = cache(self._new_pod_within)
 
     def of_workload(self, end: End, workload: Workload) -> Resolver:

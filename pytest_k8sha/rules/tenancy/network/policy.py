@@ -229,6 +229,10 @@ class Policy(BaseModel):
         return (self.spec.ingress if direction == "Ingress" else self.spec.egress) or []
 
     @property
+    def peers(self) -> list[Peer]:
+        return [peer for direction in DIRECTIONS for rule in self.rules(direction) for peer in rule.peers]
+
+    @property
     def directions(self) -> set[str]:
         """The directions that it isolates. Without policyTypes: always Ingress, and Egress if it has an egress rule."""
         if self.spec.policy_types:

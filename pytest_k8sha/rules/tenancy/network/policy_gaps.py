@@ -128,10 +128,8 @@ def with_admin_rules(
 
 
 def _admin_ports(entry: AdminPort) -> list[tuple[str, int | str]]:
-    if entry.port_number:
-        return [(entry.port_number.protocol, entry.port_number.port)]
-    if entry.port_range:
-        return [(entry.port_range.protocol, entry.port_range.start)]
+    if entry.numbers:
+        return [(entry.numbers.protocol, entry.numbers.start)]
     return [(protocol, str(entry.named_port)) for protocol in (TCP, UDP)]
 
 

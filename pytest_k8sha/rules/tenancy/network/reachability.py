@@ -13,6 +13,7 @@ from functools import cached_property
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any, Literal
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Labels, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import Decision, Side, is_peer, is_port, selects, without_ip_blocks
@@ -89,10 +90,8 @@ class Reachability:
 
     def __init__(self, policies: Iterable[Policy], admin: Sequence[AdminPolicy] = (), *, address: str) -> None:
         self.admin, self.address = list(admin), address
-        self._by_namespace: dict[str, list[Policy]] = {}
+        self._by_namespace = grouped((policy.namespace, policy) for policy in policies)
         self._by_pod: dict[tuple[Pod, Direction], list[Policy]] = {}
-        for policy in policies:
-            self._by_namespace.setdefault(policy.namespace, []).append(policy)
 
     def policies_of(self, namespace: str) -> list[Policy]:
         return self._by_namespace.get(namespace, [])
@@ -112,8 +111,7 @@ class Reachability:
     def _by_selectors(self) -> Reachability | None:
         """A copy in which no ipBlock matches pods; None if no policy has an ipBlock."""
         policies = [policy for in_namespace in self._by_namespace.values() for policy in in_namespace]
-        rules = [rule for policy in policies for direction in DIRECTIONS for rule in policy.rules(direction)]
-        if not any(peer.ip_block for rule in rules for peer in rule.peers):
+        if not any(peer.ip_block for policy in policies for peer in policy.peers):
             return None
         return Reachability(without_ip_blocks(policies), self.admin, address=self.address)
 
@@ -159,9 +157,7 @@ class Reachability:
                 rules.setdefault(key, {}).update(dict.fromkeys(admitting))
                 groups.setdefault(key, {}).setdefault(name, []).append(port)
         for key, ports_by_pod in groups.items():
-            pods_by_ports: dict[tuple[PortRange, ...], list[str]] = {}
-            for name, ports in ports_by_pod.items():
-                pods_by_ports.setdefault(tuple(ports), []).append(name)
+            pods_by_ports = grouped((tuple(ports), name) for name, ports in ports_by_pod.items())
             for same_ports, pods in pods_by_ports.items():
                 yield Opening(source.name, tuple(pods), workload, same_ports, *key, tuple(rules[key]))
 
@@ -213,10 +209,8 @@ class Reachability:
                 rule_ports.append(PortRange(entry.protocol, entry.port, entry.end_port or entry.port))
         admin_ports = [port for policy in self.admin for rule in policy.spec.every_rule for port in rule.ports or []]
         for port in admin_ports:
-            if port.port_number:
-                rule_ports.append(PortRange(port.port_number.protocol, port.port_number.port, port.port_number.port))
-            elif port.port_range:
-                rule_ports.append(PortRange(port.port_range.protocol, port.port_range.start, port.port_range.end))
+            if port.numbers:
+                rule_ports.append(port.numbers)
             else:
                 name = str(port.named_port)
                 rule_ports += [PortRange(protocol, n, n) for protocol in PROTOCOLS for n in pod.number(name, protocol)]

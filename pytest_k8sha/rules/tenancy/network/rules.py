@@ -12,6 +12,7 @@ from pydantic import ValidationError
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import FileProblems, RequestError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network import cluster_policy, unevaluated
@@ -78,9 +79,8 @@ class Rules:
         """The result of the evaluated policies for each connection; ``why`` names those that can overrule it."""
         promises = {cell: expect(self.policies, self.admin, cell, nodes) for cell in connections}
         for cell, promise in promises.items():
-            if overruling := self.overruling(
-                cell.source, cell.target, allowed=promise.expected is not Expected.BLOCKED
-            ):
+            allowed = promise.expected is not Expected.BLOCKED
+            if overruling := self.overruling(cell.source, cell.target, allowed=allowed):
                 promises[cell] = replace(promise, why=(*promise.why, f"not evaluated: {unevaluated.names(overruling)}"))
         return promises
 
@@ -113,10 +113,8 @@ class Rules:
 
     def skipped(self, namespaces: Iterable[Namespace], *, external: bool = True) -> Iterator[Finding]:
         """Yields a finding for each scope with unevaluated policies that apply to the namespaces."""
-        by_namespace: dict[str, list[Unevaluated]] = {}
-        for policy in (p for space in namespaces for d in DIRECTIONS for p in self.unevaluated_in(space, d)):
-            if external or not policy.external:
-                by_namespace.setdefault(policy.namespace, []).append(policy)
+        applying = (p for space in namespaces for d in DIRECTIONS for p in self.unevaluated_in(space, d))
+        by_namespace = grouped((policy.namespace, policy) for policy in applying if external or not policy.external)
         for name, policies in by_namespace.items():
             reason = f"not evaluated: {unevaluated.names(policies)}"
             if name:

@@ -210,20 +210,10 @@ def destinations(ground: ProbePods, declared: Sequence[Destination], sources: Se
     connections: list[Cell] = []
     for destination in declared:
         host = next((p for p in ground.host if p.ip == destination.address), None)
-        target: Place = (
-            host
-            if host and destination.stand_in
-            else Address(destination.address, f"{destination.name} at {destination.address}")
-        )
+        description = f"{destination.name} at {destination.address}"
+        target: Place = host if host and destination.stand_in else Address(destination.address, description)
         ask = Ask.ECHO if target is host else Ask.HTTP
-        connections += cells(
-            sources,
-            [
-                Listener(
-                    target, ((TCP, destination.port),), ask=ask, what=f"{destination.name} at {destination.address}"
-                )
-            ],
-        )
+        connections += cells(sources, [Listener(target, ((TCP, destination.port),), ask=ask, what=description)])
     return connections
 
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import controller, is_terminated, labels_of, name_of
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.tenancy.network import namespace_labels, unevaluated
 from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
 from pytest_k8sha.rules.tenancy.network.addon_reachability import AddonReachability
@@ -129,11 +130,7 @@ class TenantConnections:
     @property
     def not_understood(self) -> dict[str, list[str]]:
         """The names of the unevaluated policies by namespace. Cluster-wide policies have the empty namespace."""
-        names: dict[str, list[str]] = {}
-        for policy in self.rules.unevaluated:
-            if not policy.external:
-                names.setdefault(policy.namespace, []).append(policy.name)
-        return names
+        return grouped((policy.namespace, policy.name) for policy in self.rules.unevaluated if not policy.external)
 
     def undecided(self, *tenants: TenantPods) -> list[str]:
         """Returns the names of the unevaluated policies that are cluster-wide or in a namespace of these tenants."""
@@ -143,10 +140,8 @@ class TenantConnections:
 
     def unused(self) -> Iterator[tuple[Policy, str]]:
         """The tenants' policies that select no pod, and why."""
-        pods: dict[str, list[Pod]] = {}
-        for workload in (workload for tenant in self.tenants for workload in tenant.workloads if workload.count):
-            pods.setdefault(workload.pod.namespace.name, []).append(workload.pod)
-        return unused(self.rules.policies, pods)
+        pods = (workload.pod for tenant in self.tenants for workload in tenant.workloads if workload.count)
+        return unused(self.rules.policies, grouped((pod.namespace.name, pod) for pod in pods))
 
     def notes(self) -> list[str]:
         """Returns notes on what the table omits: policies that select no pod, unevaluated kinds, and hostNetwork
@@ -281,13 +276,7 @@ class _Distinctions:
     def __init__(self, rules: Rules, addons: AddonPolicies) -> None:
         self.addons = addons
         selectors = [policy.spec.pod_selector for policy in rules.policies]
-        peers = [
-            peer
-            for policy in rules.policies
-            for direction in DIRECTIONS
-            for rule in policy.rules(direction)
-            for peer in rule.peers
-        ]
+        peers = [peer for policy in rules.policies for peer in policy.peers]
         selectors += [peer.pod_selector for peer in peers if peer.pod_selector]
         subjects = [policy.spec.subject for policy in rules.admin]
         subjects += [p for a in rules.admin for rule in a.spec.every_rule for p in rule.peers]

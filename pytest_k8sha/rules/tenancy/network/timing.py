@@ -135,10 +135,8 @@ def decisive_connection(
 
 def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -> PolicyTiming:
     policies = survey.ground.cluster.resource(written.API_VERSION, "NetworkPolicy")
-    agent, probe_timeout = (
-        Agent(survey.ground.cluster.client, connection.source, CONTROL),
-        probe_timeout_after(survey.lifted.table.seen),
-    )
+    agent = Agent(survey.ground.cluster.client, connection.source, CONTROL)
+    probe_timeout = probe_timeout_after(survey.lifted.table.seen)
 
     def watch(change: Callable[[], object], towards: Expected) -> Enforced:
         return stopwatch(agent, connection, change, towards=towards, probe_timeout=probe_timeout, longest=CONVERGENCE)
