@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import container_states
 from pytest_k8sha.extension import ApiError, NotEvaluated
 from pytest_k8sha.faults.probes.control_plane import age, server_time
 from pytest_k8sha.systems.chaos_mesh import install
@@ -77,10 +78,7 @@ def leading_since(cluster: Cluster) -> datetime | None:
 def _starts(pods: Iterable[Mapping[str, Any]]) -> Iterator[datetime]:
     """Yields the start time of each running container."""
     for pod in pods:
-        for status in (pod.get("status") or {}).get("containerStatuses") or []:
-            running = (status.get("state") or {}).get("running")
-            if running:
-                yield datetime.fromisoformat(running["startedAt"])
+        yield from (datetime.fromisoformat(state["startedAt"]) for state in container_states(pod, "running") if state)
 
 
 def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bool:

@@ -18,20 +18,7 @@ NODE = "WorkflowNode"
 PLURALS = {"Schedule": "schedules", "Workflow": "workflows", NODE: "workflownodes", "StatusCheck": "statuschecks"}
 """The kinds whose plural is not simply the lowercase kind."""
 
-POD_KINDS = frozenset(
-    [
-        "PodChaos",
-        "NetworkChaos",
-        "IOChaos",
-        "StressChaos",
-        "TimeChaos",
-        "DNSChaos",
-        "HTTPChaos",
-        "KernelChaos",
-        "BlockChaos",
-        "JVMChaos",
-    ]
-)
+POD_KINDS = frozenset(BLOCKS) - {"AWSChaos", "AzureChaos", "GCPChaos", "PhysicalMachineChaos"}
 """The kinds that select pods. The others act on cloud resources or machines, which cannot be pinned or measured."""
 
 SILENCING = {"pod-kill", "pod-failure", "container-kill", "partition"}

@@ -203,14 +203,12 @@ class ChaosMesh:
             for name, observation in look_at_each(meter):
                 if name in replaced:
                     continue
-                if observation.holds is False:
-                    yield Observation(holds=True, seen=f"no longer in effect: {observation.seen}")
+                if observation.holds is None:
+                    yield observation
+                elif observation.holds:
+                    yield effect_absent(f"the fault is still in effect: {observation.seen}")
                 else:
-                    yield (
-                        effect_absent(f"the fault is still in effect: {observation.seen}")
-                        if observation.holds
-                        else observation
-                    )
+                    yield Observation(holds=True, seen=f"no longer in effect: {observation.seen}")
 
     # --- the fault ---------------------------------------------------------------------------------------------------
 
@@ -219,9 +217,8 @@ class ChaosMesh:
         mesh = MeshObject.of(plan.order)
         self._active_meter = self._meters(mesh)
         self._active_meter.before()
-        manifest = (
-            mesh.bounded().pinned({n: selected for n, (_, selected) in enumerate(self._found)}, self._peers).object
-        )
+        targets = {number: selected for number, (_, selected) in enumerate(self._found)}
+        manifest = mesh.bounded().pinned(targets, self._peers).object
         name = nonce(mesh.order.name[:40].rstrip("-."))
         manifest["metadata"] = {k: v for k, v in manifest["metadata"].items() if k in {"labels", "annotations"}}
         manifest["metadata"]["name"] = name
@@ -303,13 +300,13 @@ class ChaosMesh:
         Raises `Inconclusive` if nothing is injected, or `WaitTimeout` if the effect remains after ``timeout`` seconds.
         """
         self._annotate("true")
-        self._await(timeout, lambda: Observation.all_of([*self._ended()]), "the fault is no longer in effect")
+        await_observation(lambda: Observation.all_of([*self._ended()]), "the fault is no longer in effect", timeout)
 
     def resume(self, timeout: float = 60.0) -> None:
         """Resumes a paused fault and waits for its effect. Raises as `pause` does."""
         self._annotate(None)
         assert self._active_meter is not None  # noqa: S101 - set before the object is created
-        self._await(timeout, self._active_meter.look, "the fault is in effect")
+        await_observation(self._active_meter.look, "the fault is in effect", timeout)
 
     def _annotate(self, value: str | None) -> None:
         if self._made is None or self._made[0] in HOSTS:
@@ -317,16 +314,6 @@ class ChaosMesh:
         kind, namespace, name, _ = self._made
         body = {"metadata": {"annotations": {PAUSED: value}}}
         self._cluster.resource(API_VERSION, kind).patch(name, body, namespace)
-
-    @staticmethod
-    def _await(timeout: float, observe: Callable[[], Observation], condition: str) -> None:
-        eventually(
-            observe,
-            what=condition,
-            timeout=timeout,
-            accept=lambda observation: observation.holds is True,
-            describe=lambda observation: observation.seen,
-        )
 
     def _meters(self, mesh: MeshObject) -> Meter:
         """Returns the meter: the constructor's, else the manifest's ``measure``, else the built-in one for the kind."""
@@ -390,6 +377,11 @@ class ChaosMesh:
     def _health(self) -> str:
         health = install.find(self._cluster).health
         return f"; {health}" if health else ""
+
+
+def await_observation(observe: Callable[[], Observation], goal: str, timeout: float) -> None:
+    """Waits until an observation holds. Raises `WaitTimeout` with the last one."""
+    eventually(observe, what=goal, timeout=timeout, accept=lambda o: o.holds is True, describe=lambda o: o.seen)
 
 
 def _hang_reason(part: Part, pod: Object, daemons: Collection[str]) -> str:

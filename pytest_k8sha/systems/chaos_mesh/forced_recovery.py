@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.undo_names import MESH
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.extension import ApiError, NotEvaluated, WaitTimeout, eventually, is_being_deleted
 from pytest_k8sha.faults.chaos.terms import TOUCHED
 from pytest_k8sha.systems.chaos_mesh import controller_lease
@@ -133,12 +134,8 @@ class ForcedRecovery:
 
     def _recover_children(self) -> None:
         """Recovers the children of this Schedule or Workflow until none is left."""
-        eventually(
-            self._recover_current_children,
-            what=f"nothing of {self} is left",
-            timeout=CHILDREN_TIMEOUT * self.steps.wait,
-            interval=0.2,
-        )
+        timeout = CHILDREN_TIMEOUT * self.steps.wait
+        eventually(self._recover_current_children, what=f"nothing of {self} is left", timeout=timeout, interval=0.2)
 
     def _recover_current_children(self) -> bool:
         """Recovers the current children, and returns whether there were none. WorkflowNodes disappear after their
@@ -218,14 +215,8 @@ class ForcedRecovery:
         if not look():
             return False
         try:
-            eventually(
-                look,
-                what="a Chaos Mesh controller is active",
-                timeout=CONTROLLER_TIMEOUT * self.steps.wait,
-                interval=0.5,
-                accept=lambda why: not why,
-                describe=lambda why: why,
-            )
+            timeout = CONTROLLER_TIMEOUT * self.steps.wait
+            await_no_problem(look, goal="a Chaos Mesh controller is active", timeout=timeout, interval=0.5)
         except WaitTimeout as error:
             raise NotUndone(
                 f"{self} cannot be undone: {error}",
@@ -235,14 +226,7 @@ class ForcedRecovery:
 
     def _gone(self, seconds: float) -> bool:
         with suppress(WaitTimeout):
-            return bool(
-                eventually(
-                    lambda: self._find() is None,
-                    what=f"{self} is gone",
-                    timeout=seconds * self.steps.wait,
-                    interval=0.1,
-                )
-            )
+            return eventually(lambda: self._find() is None, what=f"{self} is gone", timeout=seconds * self.steps.wait)
         return False
 
     def _delete(self) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import annotations_of
 from pytest_k8sha.extension import Inconclusive, NotEvaluated
 from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP, plural
@@ -149,8 +150,7 @@ def usable(
 
 
 def _is_open(cluster: Cluster, namespace: str) -> bool:
-    annotations = cluster.resource("v1", "Namespace").get(namespace)["metadata"].get("annotations") or {}
-    return bool(annotations.get(ALLOWED) == "enabled")
+    return annotations_of(cluster.resource("v1", "Namespace").get(namespace)).get(ALLOWED) == "enabled"
 
 
 def _may(cluster: Cluster, verb: str, resource: str, namespace: str) -> bool:

@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import controller
+from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.extension import ApiError, NotEvaluated, RequestError, WaitTimeout, eventually
 from pytest_k8sha.faults.chaos.engines.pods import evict
 from pytest_k8sha.rules.workloads.model import is_serving
@@ -171,7 +173,7 @@ class MeshLeftovers:
         if pod is None:
             return
         uid = pod["metadata"]["uid"]
-        if not any(owner.get("controller") for owner in pod["metadata"].get("ownerReferences") or []):
+        if not controller(pod):
             raise self._not_replaced(key, f"{why}; no controller would recreate it")
 
         def look() -> str:
@@ -192,13 +194,7 @@ class MeshLeftovers:
             return "evicted"
 
         try:
-            eventually(
-                look,
-                what=f"the pod {key} is gone",
-                timeout=REPLACEMENT_TIMEOUT * self.steps.wait,
-                accept=lambda obstacle: not obstacle,
-                describe=lambda obstacle: obstacle,
-            )
+            await_no_problem(look, goal=f"the pod {key} is gone", timeout=REPLACEMENT_TIMEOUT * self.steps.wait)
         except WaitTimeout as error:
             raise self._not_replaced(key, f"{why}; {error.last}") from error
         self.steps.add("replace", began, f"Pod {key} was replaced: {why}")

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from pytest_k8sha.clusters.kube import cron, units
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import UsageError
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Measure, text_of
 from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
@@ -193,10 +194,7 @@ def _object_to_run(experiment: ExperimentSpec, manifest: dict[str, Any]) -> tupl
 def _pin_selector(holder: dict[str, Any], pods: list[dict[str, Any]], namespace: str) -> None:
     """Makes a selector match exactly these pods. For an empty list it names the object's ``namespace``, because Chaos
     Mesh would otherwise select every pod."""
-    names: dict[str, list[str]] = {}
-    for pod in pods:
-        names.setdefault(pod["metadata"]["namespace"], []).append(pod["metadata"]["name"])
-    names = names or {namespace: []}
+    names = grouped((pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in pods) or {namespace: []}
     holder["selector"] = {"namespaces": sorted(names), "pods": names}
     holder["mode"] = "all"
     holder.pop("value", None)

@@ -11,7 +11,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.extension import labels_of, selects
+from pytest_k8sha.systems.chaos_mesh.lint.rule_context import FILTERS
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -33,13 +35,8 @@ class Selection:
     def of(cls, holder: Mapping[str, Any], namespace: str) -> Selection:
         """Reads ``selector``, ``mode`` and ``value`` from a spec, or from the ``target`` of a NetworkChaos."""
         selector = holder.get("selector") or {}
-        return cls(
-            selector,
-            str(holder.get("mode", "")),
-            str(holder.get("value") or ""),
-            namespace,
-            tuple(sorted(set(selector) - KNOWN)),
-        )
+        unknown = tuple(sorted(set(selector) - KNOWN))
+        return cls(selector, str(holder.get("mode", "")), str(holder.get("value") or ""), namespace, unknown)
 
     @property
     def namespaces(self) -> tuple[str, ...]:
@@ -80,10 +77,8 @@ class Selection:
                 return min(1, total)
             case "fixed":
                 return min(number, total)
-            case "fixed-percent":
-                return math.ceil(
-                    total * min(number, 100) / 100
-                )  # as of Chaos Mesh 2.2 (``pkg/selector/generic/mode.go``)
+            case "fixed-percent":  # as of Chaos Mesh 2.2 (``pkg/selector/generic/mode.go``)
+                return math.ceil(total * min(number, 100) / 100)
             case "random-max-percent":
                 return math.ceil(total * rng.randint(0, min(number, 100)) / 100)
         return 0
@@ -120,26 +115,12 @@ class Selection:
         return _phase(str(pod.get("status", {}).get("phase", "")), selector.get("podPhaseSelectors") or [])
 
 
-KNOWN = frozenset(
-    [
-        "namespaces",
-        "fieldSelectors",
-        "labelSelectors",
-        "annotationSelectors",
-        "expressionSelectors",
-        "nodes",
-        "nodeSelectors",
-        "pods",
-        "podPhaseSelectors",
-    ]
-)
+KNOWN = frozenset({"namespaces", "pods", "podPhaseSelectors", *FILTERS})
 
 
 def _field(pod: Object, path: str) -> str:
     """Returns the value of a selectable field, such as ``spec.nodeName``, as a string."""
-    field: Any = pod
-    for part in path.split("."):
-        field = field.get(part) if isinstance(field, dict) else None
+    field = value_at(pod, path)
     if isinstance(field, bool):
         return str(field).lower()
     return "" if field is None else str(field)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import Inconclusive, WaitTimeout, eventually
+from pytest_k8sha.extension import Inconclusive, WaitTimeout
 from pytest_k8sha.faults.chaos.effects.meters import effect_present, name_of
 from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
-from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh
+from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh, await_observation
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
@@ -51,14 +51,7 @@ class SingleFault:
             raise Inconclusive("; ".join(obstacles))
         self._engine.inject(self._plan)
         try:
-            eventually(
-                self.status,
-                what="the fault is injected",
-                timeout=INJECTION_TIMEOUT,
-                interval=0.1,
-                accept=lambda status: status.holds is True,
-                describe=lambda status: status.seen,
-            )
+            await_observation(self.status, "the fault is injected", INJECTION_TIMEOUT)
         except WaitTimeout as error:
             raise Inconclusive(f"{problem}: {error.last}") from error
 

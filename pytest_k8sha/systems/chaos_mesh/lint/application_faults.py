@@ -219,8 +219,7 @@ def io(subject: Subject) -> None:
     percent = spec.number("percent")
     if percent is not None and not 1 <= percent <= 100:
         report.add(PERCENT, spec.get("percent"), f"{percent} is not from 1 to 100")
-    methods = spec.get("methods")
-    for node in methods.members if methods is not None else []:
+    for node in spec.members_at("methods"):
         if isinstance(node.value, str) and node.value.lower() not in IO_METHODS:
             report.add(METHOD, node, f"{short(node.value)!r} is not a file system call")
     mistake = spec.get("mistake")
@@ -309,8 +308,7 @@ def _patch(subject: Subject, patch: Node | None) -> None:
         except (ValueError, RecursionError):
             subject.report.add(BODY, value, "it does not parse as JSON")
     for name in ("headers", "queries"):
-        rows = patch.get(name)
-        for row in rows.members if rows is not None else []:
+        for row in patch.members_at(name):
             if isinstance(row.value, list) and len(row.value) != 2:
                 subject.report.add(PAIR, row, f"{len(row.value)} values instead of a name and a value")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Rule
@@ -122,8 +123,7 @@ def check_object(report: Report, root: Node) -> None:
     version = root.get("apiVersion")
     if version is not None and str(version.value).startswith("pingcap.com/"):
         report.add(GROUP, version, f"{version.value} is from versions before 1.0", edits=replaced(version, _VERSION))
-    annotations = root.get("metadata", "annotations")
-    for name, node in annotations.entries.items() if annotations is not None else ():
+    for name, node in root.entries_at("metadata", "annotations").items():
         prefix, slash, rest = name.partition("/")
         if slash and prefix.endswith("pingcap.com"):
             new = f"{prefix.removesuffix('pingcap.com')}chaos-mesh.org/{rest}"
@@ -145,21 +145,24 @@ def check(subject: Subject) -> None:
         by_kind[subject.kind](subject)
 
 
+def _old_fields(subject: Subject, *names: str) -> Iterator[tuple[str, Node]]:
+    """Yields those of the fields that the spec has. The schema check then no longer reports them as unknown."""
+    for name in names:
+        if node := subject.spec.entries.get(name):
+            subject.report.explain(node)
+            yield name, node
+
+
 def _scheduler(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
     if subject.kind in {"Schedule", "Workflow", "StatusCheck"}:
         return
-    for name in ("scheduler", "cron", "schedule"):
-        node = spec.entries.get(name)
-        if node is None:
-            continue
-        report.explain(node)
+    for name, node in _old_fields(subject, "scheduler", "cron", "schedule"):
         cron = node.text("cron") or (node.value if isinstance(node.value, str) else None) or "CRON"
         if subject.host:
             message = f"an experiment in a {subject.host} has no {name}"
-            report.add(
-                SCHEDULER, node, message, key=True, remedy=f"remove it; the {subject.host} controls when it runs"
-            )
+            remedy = f"remove it; the {subject.host} controls when it runs"
+            report.add(SCHEDULER, node, message, key=True, remedy=remedy)
             continue
         edits = () if subject.shared or name != "scheduler" else to_schedule(report, subject.root, subject.kind)
         message = "2.x drops this field: the experiment would run once, immediately"
@@ -205,27 +208,20 @@ def _http(subject: Subject) -> None:
         "headers": "write request_headers",
         "action": "write the fault itself: abort: true, delay, replace or patch",
     }
-    for name, remedy in remedies.items():
-        node = spec.entries.get(name)
-        if node is None:
-            continue
-        report.explain(node)
+    for name, node in _old_fields(subject, *remedies):
         edits: Edits = ()
         if name == "action" and node.value == "abort" and "abort" not in spec.entries:
             edits = (*renamed(node, "abort"), *replaced(node, "true"))
             report.excuse(spec, "abort")
         elif name == "headers" and isinstance(node.value, dict) and "request_headers" not in spec.entries:
             edits = renamed(node, "request_headers")
-        report.add(HTTP, node, "2.x has no such field and drops it", key=True, remedy=remedy, edits=edits)
+        report.add(HTTP, node, "2.x has no such field and drops it", key=True, remedy=remedies[name], edits=edits)
 
 
 def _jvm(subject: Subject) -> None:
     report, spec = subject.report, subject.spec
-    for name in ("flags", "matchers", "matcher", "target"):
-        node = spec.entries.get(name)
-        if node is not None:
-            report.explain(node)
-            report.add(JVM, node, "2.x has no such field and drops it", key=True)
+    for _, node in _old_fields(subject, "flags", "matchers", "matcher", "target"):
+        report.add(JVM, node, "2.x has no such field and drops it", key=True)
     action = spec.get("action")
     if action is not None and isinstance(action.value, str) and action.value in JVM_ACTIONS:
         report.explain(action)
@@ -234,13 +230,10 @@ def _jvm(subject: Subject) -> None:
 
 def _io(subject: Subject) -> None:
     report, spec = subject.report, subject.spec
-    for name in ("layer", "configName", "addr"):
-        node = spec.entries.get(name)
-        if node is not None:
-            report.explain(node)
-            edits = () if name == "addr" or subject.shared else removed(report, spec, node)
-            remedy = "remove it; volumePath selects the affected volume"
-            report.add(IO, node, "2.x has no such field and drops it", key=True, remedy=remedy, edits=edits)
+    for name, node in _old_fields(subject, "layer", "configName", "addr"):
+        edits = () if name == "addr" or subject.shared else removed(report, spec, node)
+        remedy = "remove it; volumePath selects the affected volume"
+        report.add(IO, node, "2.x has no such field and drops it", key=True, remedy=remedy, edits=edits)
     action = spec.get("action")
     new = {"delay": "latency", "errno": "fault"}.get(str(action.value)) if action is not None else None
     if action is not None and (new or action.value == "mixed"):
@@ -282,13 +275,8 @@ def to_schedule(report: Report, root: Node, kind: str) -> Edits:
     convertible = not spec.flow and one_line(cron) and one_line(kind_node) and isinstance(cron.value, str)
     step = spec.column - spec.key[1]
     first, last = spec.line, spec.last_line
-    if (
-        not convertible
-        or step < 1
-        or first <= spec.key[0]
-        or last >= len(report.lines)
-        or not is_alone(report, scheduler)
-    ):
+    is_indented = step >= 1 and first > spec.key[0]
+    if not (convertible and is_indented and last < len(report.lines) and is_alone(report, scheduler)):
         return ()
     removed_lines = range(scheduler.key[0], scheduler.last_line + 1)
     if any("\t" in report.lines[line][: spec.column] for line in range(first, last + 1)):

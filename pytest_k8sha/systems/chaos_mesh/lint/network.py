@@ -172,20 +172,14 @@ def _targets(subject: Subject) -> None:
             report.add(DIRECTION, direction, f"direction {direction.value} needs target")
         if external is not None:
             report.add(EXTERNAL, external, f"direction is {direction.value}", key=True)
-    if not other_than_partition and target is None and (external is None or not external.members):
+    if not other_than_partition and target is None and not spec.members_at("externalTargets"):
         report.add(ALONE, spec.get("action"), "without target and externalTargets all traffic is dropped")
     if spec.get("targetDevice") is not None and target is None:
         report.add(DEVICE, spec.get("targetDevice"), "there is no target", key=True)
-    if target is not None:
-        source_selector, target_selector = spec.get("selector"), target.get("selector")
-        if (
-            source_selector is not None
-            and target_selector is not None
-            and source_selector.value
-            and source_selector.plain() == target_selector.plain()
-        ):
-            report.add(SELF, target_selector, "it is the same as spec.selector", key=True)
-    for node in external.members if external is not None else []:
+    selector, target_selector = spec.get("selector"), spec.get("target", "selector")
+    if selector and target_selector and selector.value and selector.plain() == target_selector.plain():
+        report.add(SELF, target_selector, "it is the same as spec.selector", key=True)
+    for node in spec.members_at("externalTargets"):
         text = node.value
         if isinstance(text, str) and not (_ADDRESS if _DIGITS.match(text) else _HOST).match(text):
             hint = "; it has a scheme or a path" if "/" in text and not _DIGITS.match(text) else ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import units
@@ -128,12 +129,8 @@ def check(report: Report, root: Node, bundle: Bundle, *, shared: bool) -> tuple[
         report.add(STATUS, root.entries["status"], "it is dropped", key=True)
     for field, node in root.entries.items():
         if field not in {"apiVersion", "kind", "metadata", "spec", "status"}:
-            report.add(
-                structure.UNKNOWN,
-                node,
-                "unknown top-level field; the fields of the experiment belong under spec",
-                key=True,
-            )
+            message = "unknown top-level field; the fields of the experiment belong under spec"
+            report.add(structure.UNKNOWN, node, message, key=True)
     if canonical_kind in bundle.unchecked:
         report.add(UNCHECKED, root.get("kind"), f"{canonical_kind} is known, but its fields are not checked")
         return canonical_kind, namespace, name
@@ -152,14 +149,9 @@ def _kind(report: Report, root: Node, kind: str, bundle: Bundle) -> str | None:
     node = root.get("kind")
     matches = [name for name in bundle.names if name.lower() == kind.lower()]
     if matches and node is not None:
-        report.add(
-            legacy.KIND,
-            node,
-            f"the kind is {matches[0]}",
-            remedy=f"write kind: {matches[0]}",
-            edits=replaced(node, matches[0]),
-        )
-        return matches[0]
+        name = matches[0]
+        report.add(legacy.KIND, node, f"the kind is {name}", remedy=f"write kind: {name}", edits=replaced(node, name))
+        return name
     near = nearest(kind, bundle.names)
     hint = f"; did you mean {near!r}?" if near else ""
     report.add(
@@ -184,15 +176,14 @@ def _metadata(report: Report, root: Node) -> tuple[str, str]:
         node = root.get("metadata", field)
         if node is not None and node.value is not None and not isinstance(node.value, dict):
             report.add(structure.TYPE, node, f"expected a mapping of strings, got {describe_value(node)}")
-        for below in node.entries.values() if node is not None else ():
+        for below in root.entries_at("metadata", field).values():
             if below.value is not None and not isinstance(below.value, str):
                 plain = isinstance(below.value, int | float)
                 edits = replaced(below, f'"{below.raw}"') if plain else ()
                 rule = structure.QUOTE if plain else structure.TYPE
                 report.add(rule, below, f"expected a string, got {describe_value(below)}", edits=edits)
-    annotations = root.get("metadata", "annotations")
     for key in (PAUSE, ABORT):
-        node = annotations.entries.get(key) if annotations is not None else None
+        node = root.get("metadata", "annotations", key)
         if node is not None and node.raw == "true":
             report.add(ANNOTATION, node, "the experiment would not begin", key=True)
     namespace = root.text("metadata", "namespace") or ""
@@ -227,9 +218,6 @@ def _embedded(subject: Subject) -> list[Subject]:
     """Lints a Schedule or Workflow, and returns the specs embedded in it."""
     report, bundle = subject.report, subject.bundle
 
-    def inside(kind: str, spec: Node, host: Any) -> Subject:
-        return Subject(kind, spec, subject.root, report, bundle, subject.namespace, host, subject.shared)
-
     inner_specs: list[tuple[str, Node]] = []
     if subject.kind == "Schedule":
         experiment = orchestration.schedule(subject, hosted=subject.host == "Workflow")
@@ -239,4 +227,5 @@ def _embedded(subject: Subject) -> list[Subject]:
     for kind, spec in inner_specs:
         if kind not in bundle.kinds:
             report.add(UNCHECKED, spec, f"{kind} is known, but its fields are not checked", key=True)
-    return [inside(kind, spec, subject.kind) for kind, spec in inner_specs if kind in bundle.kinds]
+    host: Any = subject.kind
+    return [replace(subject, kind=kind, spec=spec, host=host) for kind, spec in inner_specs if kind in bundle.kinds]

@@ -218,7 +218,6 @@ def workflow(subject: Subject) -> list[tuple[str, Node]]:
     report, spec = subject.report, subject.spec
     templates = [t for t in (spec.get("templates") or spec).members if isinstance(t.value, dict)]
     names: dict[str, Node] = {}
-    inner_specs: list[tuple[str, Node]] = []
     for template in templates:
         name = template.get("name")
         if name is not None and isinstance(name.value, str):
@@ -237,21 +236,15 @@ def workflow(subject: Subject) -> list[tuple[str, Node]]:
             report.add(
                 ENTRY, node, f"no template is named {short(node.value)!r}{f'; there is {near!r}' if near else ''}"
             )
-    for template in templates:
-        inner_specs += _template(subject, template)
+    inner_specs = [inner for template in templates for inner in _template(subject, template)]
     if entry is not None and isinstance(entry.value, str) and entry.value in names:
         _reach(subject, entry.value, names, references)
     return inner_specs
 
 
 def _references(template: Node) -> list[Node]:
-    children, branches = template.get("children"), template.get("conditionalBranches")
-    references = list(children.members) if children is not None else []
-    for branch in branches.members if branches is not None else []:
-        target = branch.get("target")
-        if target is not None:
-            references.append(target)
-    return references
+    targets = (branch.get("target") for branch in template.members_at("conditionalBranches"))
+    return [*template.members_at("children"), *filter(None, targets)]
 
 
 def _template(subject: Subject, template: Node) -> list[tuple[str, Node]]:
@@ -287,15 +280,9 @@ def _to_deadline(subject: Subject, template: Node, block: Node, duration: Node) 
     """Moves the experiment's ``duration`` to the template's ``deadline``."""
     removals = removed(subject.report, block, duration)
     type_node = template.get("templateType")
-    if (
-        not removals
-        or template.flow
-        or type_node is None
-        or type_node.key is None
-        or type_node.line != type_node.end[0]
-    ):
+    if type_node is None or type_node.key is None or type_node.line != type_node.end[0]:
         return ()
-    if template.entries.get("deadline") is not None or not isinstance(duration.value, str):
+    if not removals or template.flow or "deadline" in template.entries or not isinstance(duration.value, str):
         return ()
     lines = subject.report.lines
     text = lines[duration.line][duration.column : duration.end[1]]

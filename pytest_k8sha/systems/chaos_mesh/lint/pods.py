@@ -133,7 +133,7 @@ def stress(subject: Subject) -> None:
     """Applies the rules for StressChaos."""
     report, spec = subject.report, subject.spec
     stressors, raw = spec.get("stressors"), spec.get("stressngStressors")
-    stressor_names = [n for n in ("cpu", "memory", "vm") if stressors is not None and stressors.get(n) is not None]
+    stressor_names = [name for name in ("cpu", "memory", "vm") if spec.get("stressors", name)]
     if (
         not stressor_names
         and (raw is None or raw.value == "")
@@ -167,8 +167,7 @@ def time(subject: Subject) -> None:
     report, spec = subject.report, subject.spec
     if timing.parsed(report, spec.get("timeOffset"), OFFSET) == 0:
         report.add(NO_OFFSET, spec.get("timeOffset"), "an offset of zero changes no clock")
-    clocks = spec.get("clockIds")
-    for node in clocks.members if clocks is not None else []:
+    for node in spec.members_at("clockIds"):
         if isinstance(node.value, str) and node.value not in CLOCKS:
             report.add(CLOCK, node, f"{short(node.value)!r} is not a Linux clock")
 

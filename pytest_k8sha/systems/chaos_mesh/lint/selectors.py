@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.systems.chaos_mesh.lint.rule_context import FILTERS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
@@ -19,8 +20,7 @@ NAMESPACES = Rule(
     "warning",
     "A selector without namespaces",
     "The mutating webhook fills in the object's own namespace. Where it does not run, the selector matches pods in "
-    "every "
-    "namespace of the cluster.",
+    "every namespace of the cluster.",
     "write selector.namespaces",
 )
 VALUE = Rule(
@@ -158,7 +158,6 @@ FIELDS = frozenset(
         "status.nominatedNodeName",
     ]
 )
-FILTERS = ("labelSelectors", "expressionSelectors", "annotationSelectors", "fieldSelectors", "nodes", "nodeSelectors")
 
 
 def check(subject: Subject) -> None:
@@ -220,7 +219,7 @@ def _selector(subject: Subject, selector: Node, holder: Node, *, hits: bool) -> 
     nodes, node_selectors = selector.get("nodes"), selector.get("nodeSelectors")
     if nodes is not None and node_selectors is not None:
         report.add(UNION, node_selectors, "is added to nodes", key=True)
-    for node in nodes.members if nodes is not None else []:
+    for node in selector.members_at("nodes"):
         if isinstance(node.value, str) and not units.is_subdomain(node.value):
             report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a node")
     allowed_phases = PHASES if subject.action == "pod-kill" else {"Running"}
@@ -306,8 +305,7 @@ def _labels(report: Report, selector: Node) -> None:
     forbidden: dict[str, set[str]] = {}
     present: dict[str, Node] = {}
     absent: dict[str, Node] = {}
-    labels = selector.get("labelSelectors")
-    for key, node in labels.entries.items() if labels is not None else ():
+    for key, node in selector.entries_at("labelSelectors").items():
         if not units.is_label_key(key):
             report.add(LABEL, node, f"{key[:80]!r} cannot be the key of a label", key=True)
         if isinstance(node.value, str):
@@ -315,24 +313,19 @@ def _labels(report: Report, selector: Node) -> None:
                 report.add(LABEL, node, f"{node.value[:80]!r} cannot be the value of a label")
             allowed[key] = {node.value}
             present[key] = node
-    expressions = selector.get("expressionSelectors")
-    for node in expressions.members if expressions is not None else []:
-        label, operator = node.text("key"), node.text("operator")
-        if label is None or operator is None:
+    for node in selector.members_at("expressionSelectors"):
+        label, operator, values = node.text("key"), node.text("operator"), node.get("values")
+        if label is None or operator is None or not _expression(report, node, label, operator, values):
             continue
-        key = label
-        chosen = node.get("values")
-        listed = set(chosen.texts) if chosen is not None else set()
-        if not _expression(report, node, key, operator, chosen):
-            continue
+        listed = set(values.texts if values else ())
         if operator == "In":
-            allowed[key] = allowed.get(key, listed) & listed
+            allowed[label] = allowed.get(label, listed) & listed
         if operator == "NotIn":
-            forbidden.setdefault(key, set()).update(listed)
+            forbidden.setdefault(label, set()).update(listed)
         if operator in {"In", "Exists"}:
-            present.setdefault(key, node)
+            present.setdefault(label, node)
         if operator == "DoesNotExist":
-            absent[key] = node
+            absent[label] = node
     for key, node in absent.items():
         if key in present:
             report.add(CONTRADICTION, node, f"the label {key!r} must both exist and not exist")
@@ -349,7 +342,7 @@ def _expression(report: Report, node: Node, key: str, operator: str, chosen: Nod
         hint = f"; did you mean {matches[0]!r}?" if matches else ""
         report.add(EXPRESSION, operator_node, f"{operator[:40]!r} is not one of {', '.join(sorted(OPERATORS))}{hint}")
         return False
-    listed = chosen.members if chosen is not None else []
+    listed = node.members_at("values")
     if operator in {"In", "NotIn"} and not listed:
         report.add(EXPRESSION, operator_node, f"{operator} needs values")
         return False
