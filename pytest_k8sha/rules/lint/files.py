@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import os
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,39 +12,47 @@ from typing import IO
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-from pytest_k8sha.core.yaml_io import encoding
-from pytest_k8sha.rules.lint import text_files, unrendered
+from pytest_k8sha.core.yaml_io import encoding, tree
+from pytest_k8sha.rules.lint import roots, text_files, unrendered
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.skipped import Skipped
 
 STDIN = "stdin"
 """The name of standard input in findings."""
+_VARIABLE_NAME = re.compile(r"^[ -]*[\w./]*(?:[nN]ame|namespace|app|instance): .*\$\{", re.MULTILINE)
+"""An object with such a name or label may be the one that another refers to."""
 
 
 @dataclass(frozen=True)
 class Text:
     """One input. ``path`` is its name in findings. ``explicit`` means that the user named this file, not its folder.
     ``hidden`` means that it is in a hidden folder, or that its name starts with a dot.
-    ``byte_order_mark`` is set only for a configuration file that is not YAML."""
+    ``byte_order_mark`` is set only for a configuration file that is not YAML. ``namespace`` is for objects without
+    one. A text with a ``rendering`` is in no file."""
 
     path: str
     text: str
     explicit: bool = True
     hidden: bool = False
     byte_order_mark: bool = False
+    group: roots.Group | None = None
+    namespace: str = ""
+    rendering: roots.Rendering | None = None
 
 
 @dataclass
 class Texts:
-    """The inputs that were read, unreadable or skipped."""
+    """The inputs that were read, unreadable or skipped. They are not ``complete`` if a package was not rendered."""
 
     texts: list[Text] = field(default_factory=list)
     problems: list[FileProblem] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
+    complete: bool = True
 
 
 def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"") -> Texts:
-    """Reads the files, and the ``*.yaml``, ``*.yml`` and ``*.json`` below the folders; ``-`` stands for ``stdin``."""
+    """Reads the files, and the ``*.yaml``, ``*.yml`` and ``*.json`` below the folders; ``-`` stands for ``stdin``.
+    Renders the charts and kustomizations among them."""
     result = Texts()
     files: dict[Path, Path] = {}  # each file with the argument that led to it
     for path in dict.fromkeys(paths):
@@ -56,7 +65,12 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"") -> Texts:
         else:
             result.problems.append(FileProblem(str(path), 0, "", "does not exist"))
     sources = unrendered.find(files, {file for file, path in files.items() if file == path})
-    real_paths = set()
+    plain = [file for file, path in files.items() if file not in sources.files and file != path]
+    groups = roots.groups(sources.roots, plain, [*dict.fromkeys(files.values())])
+    real_paths = {str(path) for group in groups for path in group.inputs}
+    for group in groups:
+        for rendering in group.renderings:
+            _add_rendering(result, group, rendering)
     for file, path in files.items():
         if file in sources.files or (real := os.path.realpath(file)) in real_paths:
             continue
@@ -71,9 +85,35 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"") -> Texts:
             result.texts.append(Text(str(file), text, explicit=file == path, hidden=hidden, byte_order_mark=marked))
         except FileProblems as error:
             result.problems += error.problems
-    result.problems += sources.problems
+    result.problems = [*dict.fromkeys(result.problems)]
     result.skipped += sources.skipped
     return result
+
+
+def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering) -> None:
+    package, namespace = rendering.package, rendering.release.namespace
+    result.problems += package.problems
+    if rendering.obstacle:
+        result.complete = False
+        result.skipped.append(unrendered.not_checked(package, rendering.obstacle))
+        for file in package.manifests:
+            text = unrendered.text_of(file)
+            mistakes = tree.parse(text)[1] if "{{" not in text else ()
+            result.problems += [FileProblem(str(file), m.line, m.field, m.message) for m in mistakes if m.fatal]
+    elif rendering.output is None:
+        for file in package.manifests:
+            try:
+                result.texts.append(
+                    Text(str(file), source.read(file), explicit=False, group=group, namespace=namespace)
+                )
+            except FileProblems as error:
+                result.problems += error.problems
+    else:
+        text, name = rendering.text, f"{package.file} (rendering {len(result.texts) + 1})"
+        group.complete &= not _VARIABLE_NAME.search(text)
+        if package.file.name == unrendered.CHART and re.search(r"namespace: \W?default\b", text):
+            namespace = namespace or "default"
+        result.texts.append(Text(name, text, group=group, namespace=namespace, rendering=rendering))
 
 
 def _list(result: Texts, folder: Path) -> list[Path]:

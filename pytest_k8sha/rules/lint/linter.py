@@ -17,6 +17,7 @@ from pytest_k8sha.rules.lint import (
     config_files,
     fixes,
     objects,
+    origins,
     other_commands,
     rule_runner,
     rules,
@@ -26,9 +27,10 @@ from pytest_k8sha.rules.lint import (
 )
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
-from pytest_k8sha.rules.lint.manifest_set import ManifestSet, usual_namespace
+from pytest_k8sha.rules.lint.manifest_set import CLUSTER_SCOPED, ManifestSet, usual_namespace
 from pytest_k8sha.rules.lint.system_rules import rules_for
 from pytest_k8sha.rules.lint.tenants import definitions
+from pytest_k8sha.rules.lint.unrendered import text_of
 from pytest_k8sha.rules.workloads.purposes import purposes
 
 if TYPE_CHECKING:
@@ -36,6 +38,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.files import Text, Texts
     from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.lint.roots import Group
     from pytest_k8sha.rules.lint.skipped import Skipped
     from pytest_k8sha.rules.workloads.model import Object
 
@@ -120,12 +123,14 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
                 name = f"{key} in ConfigMap {manifest.name}"
                 result.skipped.append(replace(manifest.as_skipped(reason), type="file", name=name, kind=""))
     inputs = rule_runner.Inputs(by_kind, rules_for(text.text for text in manifest_texts))
-    for together, complete in _applied_together(manifests, broken):
-        applied = ManifestSet(together, namespace or usual_namespace(together), complete)
+    for applied in _sets(zip(manifest_texts, documents, strict=True), broken, namespace, texts):
         findings += _judge(applied, inputs, result)
+    findings = origins.in_sources(texts.texts, findings, result.skipped)
     if strict:
         findings = [replace(f, severity="error", strict=True) if f.severity == "warning" else f for f in findings]
-    lines = {text.path: split(text.text)[0] for text in texts.texts if "k8sha" in text.text}
+    contents = {text.path: text.text for text in texts.texts}
+    contents |= {path: text_of(Path(path)) for path in {finding.path for finding in findings} - contents.keys()}
+    lines = {path: split(content)[0] for path, content in contents.items() if "k8sha" in content}
     by_path: dict[str, list[LintFinding]] = {}
     for finding in findings:
         by_path.setdefault(finding.path, []).append(finding)
@@ -181,6 +186,34 @@ def _read(text: Text, result: Result) -> objects.Document:
         return document
     result.judged += 1
     return objects.Document(findings=findings)
+
+
+def _sets(
+    documents: Iterable[tuple[Text, objects.Document]], broken: set[str], namespace: str, texts: Texts
+) -> Iterator[ManifestSet]:
+    """Yields a set for each group, and the sets of the other files, which may refer to the objects of any group."""
+    groups: dict[Group | None, list[Manifest]] = {}
+    for text, document in documents:
+        groups.setdefault(text.group, []).extend(document.manifests)
+        if text.group and text.path in broken:
+            text.group.complete = False
+        for manifest in document.manifests if text.namespace else ():
+            if manifest.kind not in CLUSTER_SCOPED:
+                manifest.data["metadata"].setdefault("namespace", text.namespace)
+    plain, used = groups.pop(None, []), set[str]()
+    for group, members in groups.items():
+        # Several releases may create the same namespace, or include the same file.
+        unique = {(m.ref, "" if m.kind == "Namespace" else repr(m.data)): m for m in members}
+        parts = list(_applied_together([*unique.values()], set()))
+        for together, _ in parts:
+            assert group  # noqa: S101 - None was removed
+            complete = group.complete and len(parts) == 1
+            yield ManifestSet(together, namespace or usual_namespace(together), complete, foreign={*group.foreign})
+        used |= {manifest.namespace for manifest in members}
+    for together, complete in _applied_together(plain, broken):
+        yield ManifestSet(
+            together, namespace or usual_namespace(together), complete and texts.complete, foreign={*used}
+        )
 
 
 def _applied_together(manifests: Sequence[Manifest], broken: set[str]) -> Iterator[tuple[Sequence[Manifest], bool]]:

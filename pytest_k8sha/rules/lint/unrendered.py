@@ -1,11 +1,15 @@
-"""Helm charts and kustomizations among the linted files. Their files are not the manifests that get applied, so they
-are reported with the command that renders them."""
+"""Finds the Helm charts and kustomizations among the linted files, and all that each of them includes."""
 
+# ruff: noqa: PTH112, PTH113 - unlike the methods of Path, the functions of os.path never raise
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterable, Iterator
+import re
+from collections.abc import Collection, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
+from fnmatch import fnmatch
+from os.path import isdir, isfile
 from pathlib import Path
 from typing import Any
 
@@ -18,160 +22,199 @@ from pytest_k8sha.rules.lint.skipped import Skipped
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART = "Chart.yaml"
 
+# The fields whose values kustomize loads. It ignores the case of their names.
+_RESOURCES = {"resources", "bases", "components"}
+_PLUGINS = {"generators", "transformers", "validators"}
+_PATCHES = {"path", "paths", "patches", "patchesstrategicmerge", "patchesjson6902", "replacements", "targetfilepath"}
+_DATA = {"configmapgenerator", "secretgenerator", "files", "envs", "env", "crds", "configurations", "openapi"}
+_REMOTE = re.compile(r"^[^/]*[:@]|^github\.com|_git/|\.git\b", re.IGNORECASE)
+_ENCODED = re.compile(r"^%TAG|![<!]\S*(?:binary|%)", re.MULTILINE)
+
+
+@dataclass(eq=False)
+class Package:
+    """A chart, a kustomization or a folder of manifests. ``file`` is its Chart.yaml or kustomization file, or the
+    folder. ``inputs`` has the real paths of all of its files, and ``obstacle`` says why it must not be rendered."""
+
+    file: Path
+    inputs: set[Path] = field(default_factory=set)
+    manifests: list[Path] = field(default_factory=list)
+    patches: list[Path] = field(default_factory=list)
+    kustomizations: list[Path] = field(default_factory=list)
+    needs_rendering: bool = False
+    is_component: bool = False
+    chart_name: str = ""
+    obstacle: str = ""
+    options: set[str] = field(default_factory=set)
+    problems: list[FileProblem] = field(default_factory=list)
+
+    @classmethod
+    def of(cls, folder: Path) -> Iterator[Package]:
+        """Yields the kustomization and the chart in a folder."""
+        if file := kustomization_in(folder):
+            package = cls(file)
+            package.is_component = package.add_kustomization(file).get("kind") == "Component"
+            yield package
+        if isfile(folder / CHART):
+            files = [file for file in source.listing(folder).files if not _is_chart_crd(file)]
+            package = cls(folder / CHART, {*map(real_path, files)}, needs_rendering=True)
+            data = next(iter(package._documents(package.file)), {})
+            package.chart_name, package.is_component = str(data.get("name")), data.get("type") == "library"
+            package.options |= {"--dependency-update"} if data.get("dependencies") else set()
+            yield package
+
+    def add_kustomization(self, file: Path) -> dict[str, Any]:
+        """Adds a kustomization file with all that it includes, and returns its content."""
+        if real_path(file) in self.inputs:
+            return {}
+        self.inputs.add(real_path(file))
+        self.kustomizations.append(file)
+        documents = self._documents(file)
+        for data in documents:
+            self.add_fields(file, data)
+        return next(iter(documents), {})
+
+    def add_fields(self, file: Path, data: dict[str, Any]) -> None:
+        """Adds what the fields of a kustomization refer to. Their paths are relative to the folder of ``file``."""
+        self.needs_rendering |= not {*data} <= {"apiVersion", "kind", "metadata", "resources"}
+        if any(key.casefold().startswith("helmchart") for key in data):
+            self.obstacle = "has helmCharts, which kustomize may download"
+            self.options.add("--enable-helm")
+        for key, name in _references("", data):
+            if "\n" in name or name.startswith("{"):
+                self._add_plugins(file, name if key in _PLUGINS else "")
+            elif _REMOTE.search(name):
+                self.obstacle = "includes something remote"
+            else:
+                self._add_path(file, key, name)
+
+    def _add_path(self, file: Path, key: str, name: str) -> None:
+        path = joined(file.parent, name)
+        if key in _RESOURCES and (included := kustomization_in(path)):
+            self.add_kustomization(included)
+        elif isfile(path):
+            if not real_path(path).is_relative_to(real_path(file.parent)):
+                self.options.add("--load-restrictor=LoadRestrictionsNone")
+            if real_path(path) not in self.inputs and key in _RESOURCES | _PATCHES:
+                (self.manifests if key in _RESOURCES else self.patches).append(path)
+            self.inputs.add(real_path(path))
+            if key in _PLUGINS:
+                self._add_plugins(file, text_of(path))
+        elif isdir(path):
+            self.obstacle = "includes a folder of plugins, or one without a kustomization file"
+        else:
+            self.obstacle = "includes a file that does not exist"
+            if key in _RESOURCES | _PATCHES and not _may_be_added_later(path):
+                line = text_of(file).partition(name)[0].count("\n") + 1
+                self.problems.append(FileProblem(str(file), line, "", f"includes {name}, which does not exist"))
+
+    def _add_plugins(self, file: Path, text: str) -> None:
+        """Built-in generators and transformers load files too. Any other plugin would run a program."""
+        for data in self._documents(file, text):
+            if data.get("apiVersion") != "builtin" or "helm" in str(data.get("kind")).casefold():
+                self.obstacle = "uses a plugin"
+            elif any(key.casefold() in {"items", *_PLUGINS, *_RESOURCES} for key in data):
+                self.obstacle = "uses a list of plugins"
+            else:
+                self.add_fields(file, data)
+
+    def _documents(self, file: Path, text: str | None = None) -> list[dict[str, Any]]:
+        """Returns the mappings in a file, or in a text that it includes."""
+        content = text_of(file) if text is None else text
+        documents, mistakes = tree.parse(content)
+        if mistakes or _ENCODED.search(content) or (text is None and not content):
+            self.obstacle = "has a file that is empty, invalid or ambiguous"
+        if text is None and "{{" not in content:
+            self.problems += [FileProblem(str(file), m.line, m.field, m.message) for m in mistakes if m.fatal]
+        return [document.root.plain() for document in documents if document.root.entries]
+
 
 @dataclass
 class Unrendered:
-    """The ``files`` that are not linted on their own. ``problems`` and ``skipped`` name their charts and
-    kustomizations."""
+    """The ``files`` that are not linted on their own, and the ``roots``: the packages that no other one includes."""
 
     files: set[Path] = field(default_factory=set)
     problems: list[FileProblem] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
+    roots: list[Package] = field(default_factory=list)
 
 
 def find(files: Collection[Path], explicit: Collection[Path]) -> Unrendered:
     """Returns the charts and kustomizations that the files belong to. An ``explicit`` file, which the user named, is
     linted by itself unless it is part of a chart or is a kustomization."""
     result = Unrendered()
-    folders = {folder for file in files for folder in file.parents}
-    charts = {folder for folder in folders if os.path.isfile(folder / CHART)}  # noqa: PTH113 - never raises
-    reported = set()
-    for file in files if charts else ():
-        chart = next((folder for folder in reversed(file.parents) if folder in charts), None)  # not a subchart
-        if chart is not None and "crds" not in file.relative_to(chart).parts[:-1]:
-            result.files.add(file)
-            reported.add(chart)
-    for chart in sorted(reported):
-        _report_chart(result, chart)
+    folders = sorted({folder for file in files for folder in file.parents})
+    packages = [package for folder in folders for package in Package.of(folder)]
+    in_charts = {path for package in packages if package.file.name == CHART for path in package.inputs}
+    real = {file: real_path(file) for file in files} if packages else {}
     candidates = {
-        file for file in files if file not in result.files and (file not in explicit or file.name in KUSTOMIZATIONS)
+        path for file, path in real.items() if file not in explicit or file.name in KUSTOMIZATIONS or path in in_charts
     }
-    kustomizations = _Kustomizations(sorted(folders), {file: _real(file) for file in candidates}, result)
-    kustomizations.report({_real(file) for file in files})
+    included: set[Path] = set()
+    for package in sorted(packages, key=lambda package: (package.is_component, -len(package.inputs))):
+        if package.inputs & candidates and real_path(package.file) not in included:
+            included |= package.inputs
+            if package.is_component:
+                is_chart = package.file.name == CHART
+                reason = "a library chart has no manifests" if is_chart else "not included by any of the others"
+                result.skipped.append(not_checked(package, reason))
+            else:
+                result.roots.append(package)
+    result.roots.sort(key=lambda package: package.file)
+    result.files = {file for file, path in real.items() if path in included and path in candidates}
     return result
 
 
-def _report_chart(result: Unrendered, chart: Path) -> None:
-    data = _mapping(chart / CHART, [])
-    if data.get("type") == "library":
-        result.skipped.append(Skipped("chart", str(chart), "a library chart has no manifests", str(chart)))
-        return
-    update = ["--dependency-update"] if data.get("dependencies") and not (chart / "charts").is_dir() else []
-    render = commands.command("helm template {} {}", commands.Options(update), chart)
-    command = f"{render} | k8sha lint - (with the release's own -f values.yaml)"
-    message = f"is a Helm chart whose templates have not been rendered: {command}"
-    result.problems.append(FileProblem(str(chart), 0, "", message))
-    result.skipped.append(Skipped("chart", str(chart), "not rendered", str(chart)))
+def not_checked(package: Package, reason: str) -> Skipped:
+    name = str(package.file if isdir(package.file) else package.file.parent)
+    return Skipped("chart" if package.file.name == CHART else "kustomization", name, reason, name)
 
 
-@dataclass(eq=False)
-class _Kustomization:
-    """``references`` are the real paths of all files and folders that it names: resources, patches, generator input."""
-
-    file: Path
-    data: dict[str, Any]
-    references: set[Path]
+def _is_chart_crd(file: Path) -> bool:
+    """Whether a file is in the folder of a chart that Helm applies without rendering."""
+    return any(folder.name == "crds" and isfile(folder.parent / CHART) for folder in file.parents)
 
 
-class _Kustomizations:
-    """The kustomizations that are among the candidate files, or that are above them and refer to one."""
-
-    def __init__(self, folders: Iterable[Path], candidates: dict[Path, Path], result: Unrendered) -> None:
-        self._candidates, self._result = candidates, result
-        self._by_folder: dict[Path, _Kustomization] = {}
-        real = set(candidates.values())
-        for folder in folders:
-            file = next((folder / name for name in KUSTOMIZATIONS if os.path.isfile(folder / name)), None)  # noqa: PTH113
-            if file is None:
-                continue
-            data = _mapping(file, result.problems if file in candidates else [])
-            references = set(_references(folder, data))
-            if file in candidates or references & real:
-                self._by_folder[_real(folder)] = _Kustomization(file, data, references)
-
-    def report(self, linted_files: set[Path]) -> None:
-        """Adds the kustomizations to the result. Files are still linted if their kustomization only lists them, since
-        they are complete manifests, or if no kustomization refers to them."""
-        result, every = self._result, self._by_folder
-        included = {path for folder, item in every.items() for path in item.references if path != folder}
-        covered: set[_Kustomization] = set()
-        listed: set[Path] = set()
-        for folder, root in every.items():
-            if folder in included or root.data.get("kind") == "Component":
-                continue
-            members = self._with_bases(root)
-            covered |= members
-            if all(map(self._only_lists_resources, members)):
-                listed |= {path for member in members for path in member.references if path not in every}
-            else:
-                self._report_unrendered(root, members)
-        for item in every.values():
-            if item not in covered:
-                name = str(item.file.parent)
-                result.skipped.append(Skipped("kustomization", name, "not included by any of the others", name))
-        for path in sorted(listed - linted_files):
-            name = os.path.relpath(path)
-            result.skipped.append(Skipped("file", name, "listed in a kustomization, but not among the paths", name))
-        result.files |= {item.file for item in every.values()}
-        result.files |= {file for file, real in self._candidates.items() if real in included and real not in listed}
-
-    def _with_bases(self, root: _Kustomization) -> set[_Kustomization]:
-        members, pending = {root}, [root]
-        while pending:
-            bases = {self._by_folder[path] for path in pending.pop().references if path in self._by_folder} - members
-            members |= bases
-            pending += bases
-        return members
-
-    def _only_lists_resources(self, item: _Kustomization) -> bool:
-        names = item.data.get("resources") or []
-        if not {*item.data} <= {"apiVersion", "kind", "metadata", "resources"} or not isinstance(names, list):
-            return False
-        paths = [_real(item.file.parent / str(name).replace("\0", "")) for name in names]
-        return all(path in item.references and (path in self._by_folder or path.is_file()) for path in paths)
-
-    def _report_unrendered(self, root: _Kustomization, members: Collection[_Kustomization]) -> None:
-        flags = ["--enable-helm"] if any(member.data.get("helmCharts") for member in members) else []
-        if any(
-            not path.is_relative_to(_real(member.file.parent)) and path.is_file()
-            for member in members
-            for path in member.references
-        ):
-            flags += ["--load-restrictor", "LoadRestrictionsNone"]
-        folder = root.file.parent
-        command = commands.command("kubectl kustomize {} {}", commands.Options(flags), folder)
-        message = f"is a kustomization that has not been rendered: {command} | k8sha lint -"
-        self._result.problems.append(FileProblem(str(folder), 0, "", message))
-        self._result.skipped.append(Skipped("kustomization", str(folder), "not rendered", str(folder)))
-
-
-def _references(folder: Path, value: Any) -> Iterator[Path]:
-    """Returns the existing paths among the strings of a kustomization. Generators name a file as ``key=path``."""
+def _references(key: str, value: Any) -> Iterator[tuple[str, str]]:
+    """Yields each string that kustomize loads, with its field. A generator may name a file as ``key=path``."""
     if isinstance(value, dict):
-        for key, member in value.items():
-            if key not in {"name", "namespace", "newName", "metadata", "target", "labels", "commonLabels", "literals"}:
-                yield from _references(folder, member)
+        for name, member in value.items():
+            if name.casefold() in _RESOURCES | _PLUGINS | _PATCHES | _DATA:
+                yield from _references(name.casefold(), member)
     elif isinstance(value, list):
         for member in value:
-            yield from _references(folder, member)
-    elif isinstance(value, str) and value and "\n" not in value:
-        paths = (folder / name for name in (value, value.partition("=")[2]) if name)
-        yield from (_real(path) for path in paths if os.path.exists(path))  # noqa: PTH110 - never raises
+            yield from _references(key, member)
+    elif isinstance(value, str) and value:
+        yield key, value.split("=", 1)[-1] if key == "files" else value
 
 
-def _mapping(file: Path, problems: list[FileProblem]) -> dict[str, Any]:
-    """Returns the first document of a file; empty if it is not a mapping. Adds to ``problems``."""
-    try:
-        documents, mistakes = tree.parse(source.read(file))
-    except FileProblems as error:
-        problems += error.problems
-        return {}
-    problems += [FileProblem(str(file), m.line, m.field, m.message) for m in mistakes if m.fatal]
-    data: Any = next((document.root.plain() for document in documents if document.root.value is not None), {})
-    return data if isinstance(data, dict) else {}
+def _may_be_added_later(path: Path) -> bool:
+    """Whether a missing path has a variable, or Git ignores it or has it in a submodule."""
+    real, lines = real_path(path), list[str]()
+    for folder in real.parents:
+        lines += (text_of(folder / ".gitignore") + "\n" + text_of(folder / ".gitmodules")).splitlines()
+    patterns = [line.rpartition("path =")[2].strip().strip("/").removeprefix("**/") for line in lines]
+    return bool(re.search(r"[${<]", str(path))) or any(fnmatch(f"{real}/", f"*/{p}/*") for p in patterns if p)
 
 
-def _real(path: Path) -> Path:
+def kustomization_in(folder: Path) -> Path | None:
+    return next((folder / name for name in KUSTOMIZATIONS if isfile(folder / name)), None)
+
+
+def text_of(file: Path) -> str:
+    """Returns the text of a file; empty if it cannot be read."""
+    with suppress(FileProblems):
+        return source.read(file) if isfile(file) else ""
+    return ""
+
+
+def joined(folder: Path, name: str) -> Path:
+    """Returns the path that kustomize loads for a name, in the spelling of ``folder`` unless a link prevents that."""
+    path, target = (Path(os.path.normpath(base / name.replace("\0", ""))) for base in (folder, real_path(folder)))
+    return path if real_path(path) == real_path(target) else target
+
+
+def real_path(path: Path) -> Path:
     return Path(os.path.realpath(path))  # unlike Path.resolve, it accepts a loop of links
 
 

@@ -1,6 +1,6 @@
 """Support for Argo CD and Flux."""
 
-from pytest_k8sha.extension import AddOn, DriftRule, Lazy, LintSupport, ReleaseKind, System
+from pytest_k8sha.extension import AddOn, DriftRule, Lazy, LintSupport, System
 
 SYSTEM = System(
     "Argo CD and Flux",
@@ -24,13 +24,6 @@ SYSTEM = System(
             readiness_rules=Lazy.part(".readiness_rules:READINESS_RULES"),
         ),
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
-        LintSupport(
-            release_kinds=[
-                ReleaseKind("helm.toolkit.fluxcd.io", "HelmRelease"),
-                ReleaseKind("kustomize.toolkit.fluxcd.io", "Kustomization"),
-                ReleaseKind("argoproj.io", "Application"),
-                ReleaseKind("argoproj.io", "ApplicationSet"),
-            ]
-        ),
+        LintSupport(release_kinds=Lazy.part(".releases:RELEASE_KINDS")),
     ],
 )

@@ -69,8 +69,9 @@ def test_an_empty_pipe_is_no_pass() -> None:
     assert "stdin: error: LNT-001 is empty: check whether the command before the pipe failed" in result.output
 
 
-def test_a_chart_is_named_with_the_command_that_renders_it(tmp_path: Path) -> None:
-    """Once, whatever it holds, for the chart, for its folder of templates and for one template."""
+def test_a_chart_is_named_with_the_command_that_renders_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without helm: once, whatever it holds, for the chart, for its folder of templates and for one template."""
+    monkeypatch.setenv("PATH", "")
     folder = written(
         tmp_path,
         web__Chart_yaml="name: web\n",
@@ -81,14 +82,17 @@ def test_a_chart_is_named_with_the_command_that_renders_it(tmp_path: Path) -> No
     )
     for path in (folder, folder / "web" / "templates", folder / "web" / "templates" / "web.yaml"):
         result = run(path)
-        assert result.exit_code == 2
-        assert result.output.count("LNT-001") == 1
+        assert result.exit_code == 5
+        assert result.output.count("helm template") == 1
         assert f"helm template {folder / 'web'} | k8sha lint -" in result.output
 
 
-def test_a_kustomization_is_named_with_the_command_that_renders_it(tmp_path: Path) -> None:
+def test_a_kustomization_is_named_with_the_command_that_renders_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The overlay, not the base that it takes in. A whole manifest that is given by name is judged, and so are those of
-    a kustomization that does no more than list them."""
+    a kustomization that does no more than list them. Neither needs kustomize."""
+    monkeypatch.setenv("PATH", "")
     folder = written(
         tmp_path,
         base__kustomization_yaml="namePrefix: my-\nresources: [web.yaml]\n",
@@ -97,8 +101,8 @@ def test_a_kustomization_is_named_with_the_command_that_renders_it(tmp_path: Pat
         prod__replicas_yaml="apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\nspec: {replicas: 5}\n",
     )
     result = run(folder)
-    assert result.exit_code == 2
-    assert result.output.count("LNT-001") == 1
+    assert result.exit_code == 5
+    assert result.output.count("kubectl kustomize") == 1
     assert f"kubectl kustomize {folder / 'prod'} | k8sha lint -" in result.output
     assert run(folder / "base" / "web.yaml").exit_code == 0
     (folder / "base" / "kustomization.yaml").write_text("resources: [web.yaml]\n")

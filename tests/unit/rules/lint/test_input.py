@@ -49,8 +49,9 @@ def test_releases_kinds_and_files_are_named_in_each_format(tmp_path: Path) -> No
     assert [entry["name"] for entry in listed if entry["type"] == "release"] == ["HelmRelease shop/db"]
 
 
-def test_a_file_that_no_kustomization_includes_is_judged(tmp_path: Path) -> None:
+def test_a_file_that_no_kustomization_includes_is_judged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Flux applies such a folder by a Kustomization object. A patch is not judged as a manifest."""
+    monkeypatch.setenv("PATH", "")
     folder = written(
         tmp_path,
         kustomization_yaml="namespace: shop\nresources: [shop/db.yaml]\npatches: [{path: shop/patch.yaml}]\n",
@@ -61,15 +62,14 @@ def test_a_file_that_no_kustomization_includes_is_judged(tmp_path: Path) -> None
     )
     result = lint(files.read([folder]))
     assert {(f.rule.id, Path(f.path).name) for f in result.findings if f.severity == "error"} == {
-        ("LNT-001", folder.name),
-        ("AVL-WRK-001", "WEB.YAML"),
+        ("AVL-WRK-001", "WEB.YAML")
     }
     assert not_judged(result) == {("kustomization", str(folder)), ("kustomization", str(folder / "extra"))}
     assert lint(files.read([folder / "shop" / "app"])).exit_code == 1
 
 
 def test_kustomizations_that_only_list_resources_need_no_rendering(tmp_path: Path) -> None:
-    """Also through several levels. A listed file outside of the paths is named."""
+    """Also through several levels. A listed file outside of the paths is read too."""
     folder = written(
         tmp_path,
         apps__kustomization_yaml="resources: [web, ../db.yaml]\n",
@@ -79,7 +79,7 @@ def test_kustomizations_that_only_list_resources_need_no_rendering(tmp_path: Pat
     )
     result = lint(files.read([folder / "apps"]))
     assert result.exit_code == 0
-    assert [Path(entry.name).name for entry in result.skipped if entry.type == "file"] == ["db.yaml"]
+    assert not_judged(result) == {("release", "HelmRelease shop/db")}
 
 
 @pytest.mark.parametrize(
@@ -90,16 +90,19 @@ def test_kustomizations_that_only_list_resources_need_no_rendering(tmp_path: Pat
         (
             "kustomization.yaml",
             "namespace: a\nresources: [../db.yaml]\n",
-            ["kubectl", "kustomize", "--load-restrictor", "LoadRestrictionsNone"],
+            ["kubectl", "kustomize", "--load-restrictor=LoadRestrictionsNone"],
         ),
         ("Chart.yaml", "name: a\n", ["helm", "template"]),
         ("Chart.yaml", "dependencies: [{name: db}]\n", ["helm", "template", "--dependency-update"]),
     ],
 )
-def test_the_command_that_renders_is_complete(tmp_path: Path, name: str, text: str, command: list[str]) -> None:
+def test_the_command_that_renders_is_complete(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, text: str, command: list[str]
+) -> None:
     """A shell reads the folder as one argument, and the command has the options that the folder needs."""
+    monkeypatch.setenv("PATH", "")
     folder = written(tmp_path, db_yaml=RELEASE, **{f"my  app; x__{name}": text}) / "my  app; x"
-    line = run(folder).output.partition("rendered: ")[2].partition(" | ")[0]
+    line = run(folder).output.partition("; run `")[2].partition(" | ")[0]
     assert shlex.split(line) == [*command, str(folder)]
 
 

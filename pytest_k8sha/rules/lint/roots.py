@@ -1,0 +1,179 @@
+"""Renders the roots of a repository, follows their releases, and groups what is deployed together."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Sequence
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.rules.lint import renderers
+from pytest_k8sha.rules.lint.engine import source
+from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Release
+from pytest_k8sha.rules.lint.skipped import RELEASE_KINDS
+from pytest_k8sha.rules.lint.unrendered import CHART, Package, joined, kustomization_in, real_path, text_of
+
+MAX_RELEASES = 1000
+_KIND = re.compile(r"^kind: *[\"']?(\w+)", re.MULTILINE)
+_CUSTOM_GROUP = re.compile(r"^apiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/", re.MULTILINE)
+_VARIABLE = re.compile(r"(?<!\$)\$\{(\w+)(?::?[=-]([^{}$]*))?\}")
+
+
+@dataclass(eq=False)
+class Rendering:
+    """One package as it is deployed. ``output`` is None if its files need no rendering."""
+
+    package: Package
+    release: Release
+    output: Future[tuple[str, str]] | None
+
+    @property
+    def obstacle(self) -> str:
+        return self.output.result()[1] if self.output else ""
+
+    @cached_property
+    def text(self) -> str:
+        if self.output is None:
+            return "\n---\n".join(map(text_of, self.package.manifests))
+        variables = self.release.variables or {}
+        return _VARIABLE.sub(
+            lambda m: variables[m[1]] or m[2] or "" if m[1] in variables else m[0], self.output.result()[0]
+        )
+
+    @cached_property
+    def _by_kind(self) -> dict[str, list[str]]:
+        documents: dict[str, list[str]] = {}
+        for text in re.split(r"(?m)^---", self.text):
+            documents.setdefault(match[1] if (match := _KIND.search(text)) else "", []).append(text)
+        return documents
+
+    def objects(self, kind: str) -> list[dict[str, Any]]:
+        return [document.root.plain() for text in self._by_kind.get(kind, ()) for document in tree.parse(text)[0]]
+
+
+@dataclass(eq=False)
+class Group:
+    """What is deployed together. ``followed`` has the kind and name of the releases among ``renderings``. The others
+    may add objects to the ``foreign`` namespaces, or to any namespace if the group is not ``complete``."""
+
+    renderings: list[Rendering]
+    followed: set[tuple[str, str]] = field(default_factory=set)
+    foreign: set[str] = field(default_factory=set)
+    complete: bool = True
+
+    @property
+    def inputs(self) -> set[Path]:
+        return {path for rendering in self.renderings for path in rendering.package.inputs}
+
+    def objects(self, kind: str) -> list[dict[str, Any]]:
+        return [obj for rendering in self.renderings for obj in rendering.objects(kind)]
+
+    def add_unknown(self, release: Release) -> None:
+        self.foreign.add(release.namespace)
+        self.complete &= bool(release.namespace)
+
+
+def groups(roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[Path]) -> list[Group]:
+    """Returns a group for each root that no release deploys, and for each folder whose ``files`` have releases that
+    deploy other folders."""
+    folders: dict[Path, list[Path]] = {}
+    for file in files:
+        folders.setdefault(file.parent, []).append(file)
+    plain = [Package(folder, {*map(real_path, members)}, members) for folder, members in folders.items()]
+    pool = ThreadPoolExecutor(min(8, os.cpu_count() or 1))
+    try:
+        repository = _Repository(pool, [Path.cwd(), *map(real_path, arguments)])
+        starts = [repository.start(root, root.file.parent, Release()) for root in roots]
+        candidates = [repository.follow(start) for start in starts]
+        followed = (repository.follow(Rendering(package, Release(), None)) for package in plain)
+        candidates += [group for group in followed if group.followed]
+    finally:
+        pool.shutdown(cancel_futures=True)
+    kept, deployed = set(), set[Path]()
+    for group, inputs in sorted(((group, group.inputs) for group in candidates), key=lambda pair: -len(pair[1])):
+        if not inputs <= deployed:
+            kept.add(group)
+            deployed |= inputs
+    return [group for group in candidates if group in kept]
+
+
+@dataclass
+class _Repository:
+    """Without a Git repository, a path is searched for only within the folders ``tops``."""
+
+    pool: Executor
+    tops: Sequence[Path]
+    outputs: dict[tuple[Path, str], Future[tuple[str, str]]] = field(default_factory=dict)
+
+    def start(self, package: Package, folder: Path, release: Release) -> Rendering:
+        if not (package.needs_rendering or package.obstacle or release.variables is not None):
+            return Rendering(package, release, None)
+        key = real_path(folder), repr(replace(release, path=None))
+        if key not in self.outputs:
+            self.outputs[key] = self.pool.submit(renderers.render, package, folder, release)
+        return Rendering(package, release, self.outputs[key])
+
+    def follow(self, first: Rendering) -> Group:
+        group, started = Group([first]), set[str]()
+        for rendering in group.renderings:  # the list grows
+            if rendering.obstacle:
+                group.add_unknown(rendering.release)
+            for name, release in _releases(rendering, group):
+                if not (folder := self._folder(first.package.file, release.path)) or len(started) > MAX_RELEASES:
+                    group.add_unknown(release)
+                    continue
+                group.followed.add(name)
+                if (key := repr((release, release.variables))) not in started:
+                    started.add(key)
+                    package, completed = _package(folder, release)
+                    group.renderings.append(self.start(package, folder, completed))
+        if any(first.package.inputs <= other.package.inputs for other in group.renderings[1:]):
+            group.renderings.remove(first)  # it deploys itself
+        return group
+
+    def _folder(self, near: Path, path: str | None) -> Path | None:
+        """Returns the folder that a path names, from the outermost folder that can be the root of the repository."""
+        above = [real_path(near), *real_path(near).parents]
+        tops = [top for top in above if os.path.lexists(top / ".git")][:1]
+        tops = tops or [top for top in reversed(above) if any(map(top.is_relative_to, self.tops))]
+        for top in tops if path is not None else ():
+            folder = joined(top, f"./{path}")
+            if os.path.isdir(folder) and real_path(folder).is_relative_to(top):  # noqa: PTH112 - never raises
+                return joined(near, os.path.relpath(folder, real_path(near)))
+        return None
+
+
+def _releases(rendering: Rendering, group: Group) -> Iterator[tuple[tuple[str, str], Release]]:
+    for kind in RELEASE_KINDS if _CUSTOM_GROUP.search(rendering.text) else ():
+        for obj in rendering.objects(kind.kind):
+            if str(obj.get("apiVersion")).startswith(f"{kind.api_group}/"):
+                name, release = "", Release()
+                with suppress(AttributeError, LookupError, TypeError, ValueError):  # no schema has validated it
+                    obj["metadata"].setdefault("namespace", rendering.release.namespace)
+                    name = str(obj["metadata"]["name"])
+                    release = kind.release(obj, group.objects) if isinstance(kind, LocalReleaseKind) else release
+                yield (kind.kind, name), release
+
+
+def _package(folder: Path, release: Release) -> tuple[Package, Release]:
+    """Returns the package of a release. A folder without a kustomization file gets one that lists its manifests."""
+    package, overlay = next(Package.of(folder), None), dict(release.overlay)
+    if package is None:
+        files = [file for file in source.listing(folder).files if release.recursive or file.parent == folder]
+        names = (_resource(file.relative_to(folder), folder) for file in files if _KIND.search(text_of(file)))
+        package, overlay["resources"] = Package(folder), [f"./{name}" for name in dict.fromkeys(names) if name]
+    package.add_fields(folder / CHART, overlay)
+    return package, replace(release, overlay=overlay)
+
+
+def _resource(file: Path, folder: Path) -> Path | None:
+    """Returns the outermost kustomization that a file is in, or else the file. None if it is part of a chart."""
+    above = list(reversed(file.parents))
+    in_chart = any((folder / parent / CHART).is_file() for parent in above)
+    return next((parent for parent in above if kustomization_in(folder / parent)), None if in_chart else file)

@@ -1,0 +1,98 @@
+"""What the releases of Flux and Argo CD deploy from the repository that they are in."""
+
+from __future__ import annotations
+
+import posixpath
+from typing import Any
+
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Objects, Release
+from pytest_k8sha.rules.lint.skipped import ReleaseKind
+
+BOOTSTRAP = "flux-system"
+"""The GitRepository that ``flux bootstrap`` creates for the repository itself."""
+
+
+def _kustomization(obj: dict[str, Any], objects: Objects) -> Release:
+    spec, variables = obj["spec"], None
+    namespace = str(spec.get("targetNamespace") or "")
+    overlay = _overlay({**spec, "namespace": namespace}, "images")
+    if post_build := spec.get("postBuild"):
+        references = post_build.get("substituteFrom") or []
+        layers = [*(_data(reference, objects) for reference in references), post_build.get("substitute") or {}]
+        variables = {name: str(value) for layer in layers for name, value in layer.items()}
+    return Release(
+        _path(spec["sourceRef"], spec.get("path") or ".", objects), namespace, overlay=overlay, variables=variables
+    )
+
+
+def _helm_release(obj: dict[str, Any], objects: Objects) -> Release:
+    spec, name = obj["spec"], obj["metadata"]["name"]
+    namespace = str(spec.get("targetNamespace") or obj["metadata"]["namespace"])
+    chart = (spec.get("chart") or {}).get("spec") or {}
+    if not chart or (path := _path(chart["sourceRef"], chart["chart"], objects)) is None:
+        return Release(namespace=namespace)
+    values: list[Any] = [posixpath.relpath(file, path) for file in chart.get("valuesFiles") or []]
+    obstacle = "its HelmRelease has postRenderers" if spec.get("postRenderers") else ""
+    for reference in spec.get("valuesFrom") or []:
+        text = _data(reference, objects).get(reference.get("valuesKey", "values.yaml"))
+        if text is None or reference.get("targetPath"):
+            obstacle = "its HelmRelease has values that are not in the files"
+        values += [document.root.plain() for document in tree.parse(text or "")[0] if document.root.entries]
+    name = spec.get("releaseName") or (f"{namespace}-{name}" if spec.get("targetNamespace") else name)
+    return Release(path, namespace, str(name), values=[*values, dict(spec.get("values") or {})], obstacle=obstacle)
+
+
+def _application(obj: dict[str, Any], _: Objects) -> Release:
+    """Only follows a single source with options that `Release` has."""
+    source, namespace = obj["spec"].get("source") or {}, str(obj["spec"]["destination"].get("namespace") or "")
+    helm, kustomize, directory = (source.get(key) or {} for key in ("helm", "kustomize", "directory"))
+    overlay, path = _overlay(kustomize, "replicas"), posixpath.normpath(source.get("path") or ".")
+    known = {"releaseName", "valueFiles", "values", "valuesObject", "recurse", *overlay}
+    if path == "." or "plugin" in source or {*helm, *kustomize, *directory} - known:
+        return Release(namespace=namespace)
+    inline = [document.root.plain() for document in tree.parse(helm.get("values") or "")[0] if document.root.entries]
+    values = [
+        *map(str, helm.get("valueFiles") or []),
+        *([dict(helm["valuesObject"])] if "valuesObject" in helm else inline),
+    ]
+    name = str(helm.get("releaseName") or obj["metadata"]["name"])
+    return Release(path, namespace, name, overlay, values, recursive=bool(directory.get("recurse")))
+
+
+def _overlay(spec: dict[str, Any], other: str) -> dict[str, Any]:
+    overlay = {key: spec[key] for key in ("namespace", "namePrefix", "nameSuffix", "patches", other) if spec.get(key)}
+    return overlay | ({"components": [*map(str, spec["components"])]} if spec.get("components") else {})
+
+
+def _data(reference: dict[str, Any], objects: Objects) -> dict[str, Any]:
+    """Returns the data of a ConfigMap. Secrets are never read."""
+    return _named("ConfigMap", reference["name"], objects).get("data") or {} if reference["kind"] == "ConfigMap" else {}
+
+
+def _named(kind: str, name: str, objects: Objects) -> dict[str, Any]:
+    return next((obj for obj in objects(kind) if obj["metadata"]["name"] == name), {})
+
+
+def _path(reference: dict[str, Any], path: str, objects: Objects) -> str | None:
+    """Returns the path in this repository of a path in a source; None if the source is known to be another one."""
+    path, name = posixpath.normpath(f"./{path}"), reference["name"]
+    if reference["kind"] == "ExternalArtifact":
+        artifacts = [item for generator in objects("ArtifactGenerator") for item in generator["spec"]["artifacts"]]
+        for copy in (copy for artifact in artifacts if artifact["name"] == name for copy in artifact["copy"]):
+            below = posixpath.relpath(path, copy["to"].partition("/")[2] or ".")
+            if not below.startswith(".."):
+                return posixpath.join(copy["from"].partition("/")[2].rstrip("*"), below)
+    urls = {_named("GitRepository", each, objects).get("spec", {}).get("url") for each in (name, BOOTSTRAP)}
+    # The host may be spelt for SSH or for HTTPS, so only the owner and the name are compared.
+    repositories = {tuple(url.rstrip("/").removesuffix(".git").split("/")[-2:]) for url in urls if url}
+    is_local = name == BOOTSTRAP or (path != "." and len(repositories) < 2)
+    return path if reference["kind"] == "GitRepository" and is_local else None
+
+
+RELEASE_KINDS = [
+    LocalReleaseKind("helm.toolkit.fluxcd.io", "HelmRelease", _helm_release),
+    LocalReleaseKind("kustomize.toolkit.fluxcd.io", "Kustomization", _kustomization),
+    LocalReleaseKind("argoproj.io", "Application", _application),
+    ReleaseKind("argoproj.io", "ApplicationSet"),
+]
