@@ -48,6 +48,7 @@ def report(
     controls_file: Path | None,
     details: bool,
     as_json: bool,
+    openreports: Path | None = None,
 ) -> None:
     """Generate index.html from RECORDs: files, or folders that hold a record.
 
@@ -68,8 +69,10 @@ def report(
     if result := drill.load(current_files):
         if exceptions:
             raise UsageError("--exceptions does not apply to a drill, whose verdict is the recorded one")
-        if team or namespace or sarif or junit:
-            raise UsageError("--team, --namespace, --sarif and --junit do not apply to the report of a drill")
+        if team or namespace or sarif or junit or openreports:
+            raise UsageError(
+                "--team, --namespace, --sarif, --junit and --openreports do not apply to the report of a drill"
+            )
         _drill_report(
             result, earlier_files, out or current_files[0].parent, controls_file, with_pdf=with_pdf, as_json=as_json
         )
@@ -81,7 +84,7 @@ def report(
     earlier_model = load(earlier_files) if earlier_files else None
     accepted = apply(model, rules[1], str(rules[0])) if rules else None
     page = make(current_files, out or current_files[0].parent, model=model, earlier=earlier_files, exceptions=accepted)
-    exports.write(model, sarif=sarif, junit=junit)
+    exports.write(model, sarif=sarif, junit=junit, openreports=openreports)
     printed = {}
     if with_pdf:
         summary_page = html.render_summary(model, compare(model, earlier_model) if earlier_model else None)

@@ -48,6 +48,7 @@ class RunRequest:
     workers: str | None = None
     keep: bool = False
     plugin_options: Sequence[str] = ()
+    openreports: Path | None = None
 
     def execute(self, selection: Selection, pytest_args: Sequence[str] = ()) -> tuple[int, Outcome | None]:
         """Returns the exit code, and the outcome if the run wrote a record."""
@@ -106,10 +107,10 @@ class RunRequest:
             return exit_code(code, None, interrupted=interrupted), None
         if code < 0:
             console.note(f"pytest was killed by signal {-code}; `k8sha recover` removes what it left behind")
-        if self.sarif or self.junit:
+        if self.sarif or self.junit or self.openreports:
             from pytest_k8sha.reports import exports
 
-            exports.write(outcome.model, sarif=self.sarif, junit=self.junit)
+            exports.write(outcome.model, sarif=self.sarif, junit=self.junit, openreports=self.openreports)
         final_code = outcome.exit_code(exit_code(code, model, interrupted=interrupted))
         if self.as_json:
             from pytest_k8sha.reports import as_json as data

@@ -1,4 +1,4 @@
-"""Exports the results of all checks as SARIF 2.1.0 and JUnit XML, for CI systems."""
+"""Exports the results of all checks as SARIF 2.1.0, JUnit XML and OpenReports."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, of_result, offenders
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
+from pytest_k8sha.reports.openreports import of_run
 from pytest_k8sha.reports.threshold import is_open, unproved
 from pytest_k8sha.rules.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
 
@@ -26,10 +27,18 @@ _TAGS = {Verdict.FAILED: "failure", Verdict.INCONCLUSIVE: "error", Verdict.NOT_E
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
-def write(model: ReportModel, *, sarif: Path | None, junit: Path | None, new: Collection[str] | None = None) -> None:
+def write(
+    model: ReportModel,
+    *,
+    sarif: Path | None,
+    junit: Path | None,
+    new: Collection[str] | None = None,
+    openreports: Path | None = None,
+) -> None:
     """Writes the files that are named. Raises `EnvironmentFailure`."""
     contents = {sarif: json.dumps(as_sarif(model, new))} if sarif else {}
     contents |= {junit: as_junit(model)} if junit else {}
+    contents |= {openreports: json.dumps(of_run(model))} if openreports else {}
     for path, text in contents.items():
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
