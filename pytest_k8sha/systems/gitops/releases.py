@@ -48,8 +48,8 @@ def _application(obj: dict[str, Any], _: Objects) -> Release:
     source, namespace = obj["spec"].get("source") or {}, str(obj["spec"]["destination"].get("namespace") or "")
     helm, kustomize, directory = (source.get(key) or {} for key in ("helm", "kustomize", "directory"))
     overlay, path = _overlay(kustomize, "replicas"), posixpath.normpath(source.get("path") or ".")
-    known = {"releaseName", "valueFiles", "values", "valuesObject", "recurse", *overlay}
-    if path == "." or "plugin" in source or {*helm, *kustomize, *directory} - known:
+    supported = {"releaseName", "valueFiles", "values", "valuesObject", "recurse", *overlay}
+    if path == "." or "plugin" in source or {*helm, *kustomize, *directory} - supported:
         return Release(namespace=namespace)
     inline = [document.root.plain() for document in tree.parse(helm.get("values") or "")[0] if document.root.entries]
     values = [
@@ -67,10 +67,12 @@ def _overlay(spec: dict[str, Any], other: str) -> dict[str, Any]:
 
 def _data(reference: dict[str, Any], objects: Objects) -> dict[str, Any]:
     """Returns the data of a ConfigMap. Secrets are never read."""
-    return _named("ConfigMap", reference["name"], objects).get("data") or {} if reference["kind"] == "ConfigMap" else {}
+    return (
+        _object("ConfigMap", reference["name"], objects).get("data") or {} if reference["kind"] == "ConfigMap" else {}
+    )
 
 
-def _named(kind: str, name: str, objects: Objects) -> dict[str, Any]:
+def _object(kind: str, name: str, objects: Objects) -> dict[str, Any]:
     return next((obj for obj in objects(kind) if obj["metadata"]["name"] == name), {})
 
 
@@ -83,7 +85,7 @@ def _path(reference: dict[str, Any], path: str, objects: Objects) -> str | None:
             below = posixpath.relpath(path, copy["to"].partition("/")[2] or ".")
             if not below.startswith(".."):
                 return posixpath.join(copy["from"].partition("/")[2].rstrip("*"), below)
-    urls = {_named("GitRepository", each, objects).get("spec", {}).get("url") for each in (name, BOOTSTRAP)}
+    urls = {_object("GitRepository", each, objects).get("spec", {}).get("url") for each in (name, BOOTSTRAP)}
     # The host may be spelt for SSH or for HTTPS, so only the owner and the name are compared.
     repositories = {tuple(url.rstrip("/").removesuffix(".git").split("/")[-2:]) for url in urls if url}
     is_local = name == BOOTSTRAP or (path != "." and len(repositories) < 2)
