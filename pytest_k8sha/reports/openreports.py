@@ -85,7 +85,7 @@ def _entry(
     """Policy Reporter needs ``source`` in each result, and identifies a result by the property ``resultID``."""
     entry: Entry = {"source": "k8sha", "policy": policy, "rule": code or policy, "result": outcome}
     entry |= {"message": commands.truncate(message, 2000), "timestamp": {"seconds": int(clock.epoch()), "nanos": 0}}
-    if ref and ref.api_version:
+    if ref and (ref.api_version or ref.namespace):
         fields = {"apiVersion": ref.api_version, "kind": ref.kind, "namespace": ref.namespace, "name": str(ref.name)}
         entry["resources"] = [{key: value for key, value in fields.items() if value}]
     return entry | {"properties": {key: commands.truncate(text, 2000) for key, text in properties.items() if text}}
