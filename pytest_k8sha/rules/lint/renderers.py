@@ -71,7 +71,7 @@ def _helm(package: Package, folder: Path, release: Release, scratch: Path) -> li
         if not isinstance(values, str):
             files[-1].write_text(json.dumps(values, ensure_ascii=False), errors="replace")
     name = re.sub(r"[^a-z0-9]+", "-", (release.name or package.chart_name).lower())[:53].strip("-") or "release"
-    kinds = ",".join(f"{version}/{kind}" for kind, version in SERVED.items())
+    kinds = ",".join(f"{version},{version}/{kind}" for kind, version in SERVED.items())
     quoted = ['"' + str(file).replace('"', '""') + '"' for file in files]  # helm reads the option as CSV
     options = commands.options(namespace=release.namespace or "default", values=quoted, api_versions=kinds)
     # Validation would download what values.schema.json refers to, also for packaged subcharts.

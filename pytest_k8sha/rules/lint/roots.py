@@ -158,6 +158,8 @@ def _releases(rendering: Rendering, group: Group) -> Iterator[tuple[tuple[str, s
                     obj["metadata"].setdefault("namespace", rendering.release.namespace)
                     name = str(obj["metadata"]["name"])
                     release = kind.release(obj, group.objects) if isinstance(kind, LocalReleaseKind) else release
+                if release.variables is None and rendering.release.variables is not None and release.values:
+                    release = replace(release, variables={})  # its values may have unresolved variables
                 yield (kind.kind, name), release
 
 

@@ -60,7 +60,8 @@ class Package:
             package = cls(folder / CHART, {*map(real_path, files)}, needs_rendering=True)
             data = next(iter(package._documents(package.file)), {})
             package.chart_name, package.is_component = str(data.get("name")), data.get("type") == "library"
-            package.options |= {"--dependency-update"} if data.get("dependencies") else set()
+            if data.get("dependencies") or isfile(folder / "requirements.yaml"):
+                package.options.add("--dependency-update")
             yield package
 
     def add_kustomization(self, file: Path) -> dict[str, Any]:
