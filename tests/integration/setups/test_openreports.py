@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports import openreports
-from tests.unit.rules.lint.test_rendering import WEB
+from tests.unit.rules.lint.test_rendering import SERVICE, WEB
 
 if TYPE_CHECKING:
     from tests.integration.setups.lab import Lab
@@ -26,8 +26,9 @@ def stored(lab: Lab, text: str) -> list[dict[str, Any]]:
 
 def test_the_reports_of_run_and_check(lab: Lab) -> None:
     lab.apply(WEB.replace("  name: web\nspec", "  name: web\n  namespace: default\nspec"))
+    lab.apply(SERVICE % ("web, namespace: default", "web"))
     file = lab.home.work / "reports.json"
-    lab.run("availability", "--check", "AVL-WRK-001", "--check", "AVL-HPA-001", "--openreports", str(file))
+    lab.run("AVL-WRK-001", "AVL-HPA-001", "--openreports", str(file))
     cluster, default = stored(lab, file.read_text())
     assert (cluster["kind"], default["kind"], default["summary"]["fail"]) == ("ClusterReport", "Report", 1)
     file.unlink()
