@@ -45,6 +45,7 @@ def checked_out(revision: str, paths: Sequence[Path]) -> Iterator[list[Path]]:
                 (copy / archive).parent.mkdir(exist_ok=True)
                 shutil.copyfile(root / archive, copy / archive)
         relative = [Path(os.path.relpath(path)) for path in real]
+        (copy / ".git").mkdir(parents=True, exist_ok=True)  # the path of a release starts at the root that it marks
         cwd.mkdir(parents=True, exist_ok=True)
         with chdir(cwd):
             yield [path for path in relative if path.exists()]

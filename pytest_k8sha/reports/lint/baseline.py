@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.reports import narrowing
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.engine.finding import without_indexes
@@ -23,13 +22,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Entry:
-    """A finding as a baseline has it. ``name`` has its object, and the field or container."""
+    """A finding as a baseline has it. ``name`` has the kind and name of its object, and the field or container."""
 
     rule: str
     name: str
     code: str
     path: str
-    has_object: bool
+    namespace: str | None
+    """None if it has no object."""
     gravity: int
 
     @staticmethod
@@ -37,15 +37,18 @@ class Entry:
         """Reads a finding of ``--format json``."""
         rule, field, ref = str(data["rule"]), data["field"], data.get("object")
         part = without_indexes(field) if rule.startswith("LNT-") else "".join(re.findall(r"\[name=.*?\]", field))
-        name = f"{ObjectRef(**ref)} {part}" if ref else part
+        name = f"{ref['kind']} {ref['name']} {part}" if ref else part
         gravity = ("note", "warning", "error").index(data.get("own_severity", data["severity"]))
         gravity += data.get("broken", True) and data["severity"] == "error"
-        return Entry(rule, name, str(data.get("code", "")), str(data["path"]), bool(ref), gravity)
+        return Entry(
+            rule, name, str(data.get("code", "")), str(data["path"]), ref.get("namespace", "") if ref else None, gravity
+        )
 
     def covers(self, other: Entry) -> bool:
-        """Whether a later finding of the same rule and name is the same, or less. A file may have been renamed."""
-        is_other_file = not self.has_object and self.path != other.path and os.path.lexists(self.path)
-        if is_other_file or other.gravity > self.gravity:
+        """Whether a later finding of the same rule and name is the same, or less. Its file may have been renamed, or an
+        overlay may have given it another namespace."""
+        is_moved = self.namespace == other.namespace and (self.namespace is not None or not os.path.lexists(self.path))
+        if not (self.path == other.path or is_moved) or other.gravity > self.gravity:
             return False
         earlier, later = (narrowing.Claim(entry.name, entry.code) for entry in (self, other))
         return self.code == other.code or bool(narrowing.covering(later, [earlier], [later]))
@@ -72,7 +75,7 @@ def compared(findings: Sequence[LintFinding], baseline: Sequence[Entry]) -> list
     for exact in (True, False):
         for position, entry in list(new.items()):
             candidates = unused.get((entry.rule, entry.name), [])
-            fitting = (old for old in candidates if not exact or (old.path, old.code) == (entry.path, entry.code))
+            fitting = (old for old in candidates if not exact or replace(old, gravity=entry.gravity) == entry)
             if earlier := next((old for old in fitting if old.covers(entry)), None):
                 candidates.remove(earlier)
                 del new[position]

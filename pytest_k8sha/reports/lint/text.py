@@ -30,12 +30,14 @@ def lines(result: Result) -> Iterator[str]:
     passing = [finding for finding in result.findings if not result.fails(finding) and not finding.is_unchecked]
     by_cause: dict[str, list[LintFinding]] = {}
     for item, group in ranked(finding for finding in passing if finding.new is not False or finding.broken):
-        if group and not item.minor:
+        is_doubtful = all(finding.outcome and finding.outcome.severity for finding in group)  # see lint.selectors
+        if not (item.minor or is_doubtful):
             by_cause.setdefault(item.cause, []).extend(group)
     for cause, (first, *rest) in list(by_cause.items())[:OTHERS]:
         count = len({finding.object or finding.path for finding in rest} - {first.object or first.path})
         where = f"{first.path}:{first.line}" if first.line else first.path
-        yield f"also: {where}: {first.rule.id} {first.message} ({cause}{f', and {count} more' if count else ''})"
+        remarks = [f"cause {cause}"] * bool(first.outcome) + [f"{count:,} more like it"] * bool(count)
+        yield f"also: {where}: {first.rule.id} {first.message}" + (f" ({'; '.join(remarks)})" if remarks else "")
     yield from result.notes
     yield from _not_checked(result)
     kind = "new " * result.compared + ("error" if result.fail_on == "error" else "broken finding")
@@ -43,7 +45,7 @@ def lines(result: Result) -> Iterator[str]:
     counts = [f"{verdict} in {plural(result.objects, 'object')}"]
     counts += [f"{len(result.accepted):,} accepted by exceptions"] if result.accepted else []
     if passing:
-        counts.append(f"{plural(len(passing), 'other finding')}, which `k8sha lint` lists with only the paths")
+        counts.append(f"{plural(len(passing), 'other finding')}, which plain `k8sha lint` lists")
     yield "; ".join(counts)
 
 

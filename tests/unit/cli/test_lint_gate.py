@@ -280,6 +280,29 @@ def test_since_takes_any_path_and_changes_nothing(monkeypatch: pytest.MonkeyPatc
     assert (Path(".git/index").read_bytes(), git("status", "--porcelain")) == (index, status)
 
 
+@pytest.mark.skipif(not (shutil.which("kubectl") or shutil.which("kustomize")), reason="needs kubectl or kustomize")
+def test_since_renders_the_revision_with_folders_outside_the_paths() -> None:
+    """A release names an overlay from the root of the repository, and the overlay names its base."""
+    write("base/app.yaml", *workload(), service("public", "webb"))
+    write("base/kustomization.yaml", {"resources": ["app.yaml"]})
+    write("prod/kustomization.yaml", {"resources": ["../base"], "namespace": "prod"})
+    spec = {
+        "path": "./prod",
+        "prune": True,
+        "interval": "5m",
+        "sourceRef": {"kind": "GitRepository", "name": "flux-system"},
+    }
+    release = {"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "spec": spec}
+    write("clusters/eu/shop.yaml", {**release, "metadata": {"name": "shop", "namespace": "flux-system"}})
+    commit()
+    write("prod/kustomization.yaml", {"resources": ["../base"], "namespace": "live"})
+    for path in ("prod", "clusters/eu"):
+        k8sha("lint", path, *BROKEN, code=1)
+        assert new(path, "--since", "HEAD") == []
+    write("base/app.yaml", *workload(), service("public", "webb"), service("private", "webb"))
+    assert new("clusters/eu", "--since", "HEAD", code=1) == [("base/app.yaml", "AVL-SEL-001")]
+
+
 def test_without_an_earlier_result_the_gate_does_not_pass() -> None:
     """Before the first commit, everything is new."""
     write("app.yaml", *workload())
