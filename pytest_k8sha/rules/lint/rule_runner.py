@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import text_files
@@ -13,6 +15,7 @@ from pytest_k8sha.rules.lint.containers import backups, container_spec, health_c
 from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, source_of
 from pytest_k8sha.rules.lint.mistakes import IGNORED
+from pytest_k8sha.rules.lint.relations import evaluation, schema
 from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
 from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
 
@@ -34,6 +37,19 @@ class Inputs:
 
     by_kind: Mapping[tuple[str, str], list[Object]]
     rules: Sequence[LintRules]
+
+    @cached_property
+    def relations(self) -> list[schema.Declared]:
+        return schema.declared_for({group for (group, _), (obj, *_) in self.by_kind.items() if _is_custom(obj)})
+
+    @cached_property
+    def counts(self) -> Counter[tuple[schema.Kind, str]]:
+        """How many objects have each kind and name."""
+        return Counter((kind, obj["metadata"].get("name")) for kind, objects in self.by_kind.items() for obj in objects)
+
+
+def _is_custom(obj: Object) -> bool:
+    return "." in obj["apiVersion"] and not class_of(obj["apiVersion"], obj["kind"])
 
 
 @dataclass
@@ -73,8 +89,9 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
                     mistakes += rule(obj, scope)
                 except (AttributeError, LookupError, TypeError, ValueError):  # no schema validates custom resources
                     outcome.unknown.append((IGNORED.id, _subject(manifest), "a field has an unexpected type"))
-                if "." in group and not class_of(obj["apiVersion"], kind):  # a custom resource
+                if _is_custom(obj):
                     outcome.checked.append(manifest)
+    mistakes += _relations(applied, inputs, outcome)
     for config_map in scope.objects("", "ConfigMap"):
         if (embedded := lint_config_map(config_map, scope)) is not None:
             mistakes += embedded
@@ -86,6 +103,17 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
     findings = (_finding(mistake, manifests[id(source_of(mistake).obj)]) for mistake in mistakes)
     outcome.findings = list(dict.fromkeys(findings))  # several containers may run one script of a ConfigMap
     return outcome
+
+
+def _relations(applied: ManifestSet, inputs: Inputs, outcome: Outcome) -> list[Finding]:
+    rules = {rule.id: rule for entry in inputs.rules for declared in entry.declarations for rule in declared.rules}
+    result = evaluation.Evaluation(rules)
+    evaluation.evaluate(applied, inputs.relations, inputs.counts, result)
+    outcome.checked += {id(m): m for m in result.checked if _is_custom(m.data)}.values()
+    for link in {(link.kind, link.namespace, link.name): link for link in result.unresolved}.values():
+        reason = f"the manifests do not have the {link.kind[1]} {link.name} that it refers to"
+        outcome.unknown.append((evaluation.UNRESOLVED.id, _subject(link.source), reason))
+    return result.findings
 
 
 def _subject(manifest: Manifest, container: str = "") -> str:

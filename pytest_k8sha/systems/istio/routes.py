@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import durations
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
@@ -210,10 +209,6 @@ def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
         message = "it retries requests of every method after a 5xx or a timeout, so a write may be executed twice"
         remedy = "unless all writes are idempotent, retry on 5xx only in a route that matches the method GET"
         yield TEST_TRAFFIC.failed("writes-retried", at / "retries", message, remedy, "note")
-    timeout, per_try = (durations.seconds(str(value_at(route, key))) for key in ("timeout", "retries.perTryTimeout"))
-    if timeout and per_try and per_try >= timeout and value_at(route, "retries.attempts"):
-        message = "perTryTimeout is not shorter than the timeout, so a request that times out is never retried"
-        yield IGNORED.failed("no-time-to-retry", at / "retries", message, "shorten perTryTimeout", "warning")
 
 
 @lint_rule(REFUSED, kinds=[(NETWORKING, "Gateway")])

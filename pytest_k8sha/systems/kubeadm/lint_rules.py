@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import durations
 from pytest_k8sha.extension import FieldPath, LintRules, Rule, lint_rule, name_of, value_at
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.containers.pods import is_within
@@ -24,8 +23,6 @@ CONTROL_PLANE = Rule(
 )
 
 KIND = ("kubeadm.k8s.io", "ClusterConfiguration")
-ELECTION = {"lease-duration": "15s", "renew-deadline": "10s", "retry-period": "2s"}
-JITTER = 1.2
 
 
 @lint_rule(RANGES, CONTROL_PLANE, kinds=[KIND])
@@ -59,9 +56,6 @@ def _ranges(configuration: Object, scope: Scope) -> Iterator[Finding]:
 
 def _members(configuration: Object) -> Iterator[Finding]:
     at, count = FieldPath(configuration), len(value_at(configuration, "etcd.external.endpoints") or ())
-    if count and count % 2 == 0:
-        message = f"{count} etcd members tolerate no more failures than {count - 1}"
-        yield CONTROL_PLANE.failed("even-etcd", at / "etcd" / "external" / "endpoints", message, "run three or five")
     if count > 1 and not configuration.get("controlPlaneEndpoint"):
         message = "etcd has several members, but without controlPlaneEndpoint no second control plane node can join"
         yield CONTROL_PLANE.failed("no-endpoint", at / "etcd", message, "set it to the address of the load balancer")
@@ -85,19 +79,9 @@ def _api_server(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
 
 
 def _election(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
-    component = at.path[0]
-    if str(flags.get("leader-elect")).lower() == "false":
-        if at.obj.get("controlPlaneEndpoint"):
-            message = f"without leader election, the {component} of every control plane node is active at once"
-            yield CONTROL_PLANE.failed("no-election", at / "leader-elect", message, "remove the flag")
-        return
-    lease, renew, retry = (durations.seconds(str(flags.get(f"leader-elect-{k}", v))) for k, v in ELECTION.items())
-    if lease and renew and retry and not lease > renew > JITTER * retry:
-        message = (
-            f"the {component} exits with a lease of {lease:g} s, a deadline of {renew:g} s and a period of {retry:g} s"
-        )
-        remedy = f"make the lease longer than the renew deadline, and that longer than {JITTER} retry periods"
-        yield CONTROL_PLANE.failed("election-times", at, message, remedy, "error")
+    if str(flags.get("leader-elect")).lower() == "false" and at.obj.get("controlPlaneEndpoint"):
+        message = f"without leader election, the {at.path[0]} of every control plane node is active at once"
+        yield CONTROL_PLANE.failed("no-election", at / "leader-elect", message, "remove the flag")
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -61,9 +61,6 @@ def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
         message = f"pool {name} is erasure coded, and cannot hold the metadata of RBD images"
         remedy = f"set dataPool: {name}, and name a replicated pool in pool"
         yield STORAGE.failed("erasure-coded-metadata", at / "pool", message, remedy, "error")
-    elif name and pools and name not in by_name and scope.by_name(GROUP, "CephCluster", namespace):
-        message = f"no CephBlockPool of the cluster in {namespace} is named {name}"
-        yield STORAGE.failed("unknown-pool", at / "pool", message, f"write one of {', '.join(sorted(by_name))}")
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -54,7 +54,7 @@ OTHERS = {
 
 def codes(text):
     result = lint(files.Texts([files.Text("workflow.yaml", text)]))
-    assert result.unknown == []
+    assert [rule for rule, _, _ in result.unknown] == ["LNT-115"] * ("name: elsewhere" in text)
     return [finding.code for finding in result.findings]
 
 

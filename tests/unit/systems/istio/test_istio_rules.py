@@ -59,7 +59,7 @@ spec:
 """
 )
 _DETECTION = "    outlierDetection: {consecutive5xxErrors: 5, maxEjectionPercent: 100}\n"
-_FAILOVER, _SPREAD = "failover: [{from: east, to: west}]", "distribute: [{from: east/*, to: {west/*: 100}}]"
+_FAILOVER, _SPREAD = "failover: [{from: east, to: west}]", "distribute: [{from: east/*, to: {east/*: 60, west/*: 40}}]"
 _TEST_HEADER, _TIMEOUT = ", headers: {x-test: {exact: slow}}", "    timeout: 10s"
 _RULES = GOOD[GOOD.index("  rules:") : GOOD.index("---\napiVersion: networking.istio.io/v1beta1")]
 _SELECTOR = "  selector: {matchLabels: {app: orders}}\n  action"
@@ -75,7 +75,7 @@ MISTAKES = [
     ("LNT-030 error tls-on-http", "protocol: HTTPS", "protocol: HTTP"),
     ("LNT-030 error no-certificate", ", credentialName: shop", ""),
     ("LNT-030 error distribute-and-failover", _FAILOVER, f"{_FAILOVER}, {_SPREAD}"),
-    ("LNT-030 error locality-weights", _FAILOVER, _SPREAD.replace("100", "90")),
+    ("LNT-030 error locality-weights", _FAILOVER, _SPREAD.replace("60", "50")),
     ("LNT-030 error failover-not-regions", "to: west", "to: west/a"),
     ("LNT-030 error wildcard-dns", "[pay.example]", '["*.example"]', "  endpoints: [{address: eu", "  # [{"),
     ("LNT-030 error endpoints-unresolved", "resolution: DNS", "resolution: NONE"),
@@ -171,7 +171,8 @@ def changed(*replacements: str) -> str:
 
 def findings(text: str) -> set[str]:
     result = lint(files.Texts([files.Text("mesh.yaml", text)]))
-    assert [entry for entry in result.unknown if entry[0].startswith("LNT")] == []
+    unknown = [rule for rule, _, _ in result.unknown if rule.startswith("LNT")]
+    assert unknown == ["LNT-115"] * ("istio-system/other" in text)
     return {f"{f.rule.id} {f.severity} {f.code}" for f in result.findings if f.rule.id.startswith("LNT")}
 
 

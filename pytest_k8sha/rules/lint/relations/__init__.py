@@ -1,0 +1,1 @@
+"""Checks what the ``relations.yaml`` files declare: references, claims, limits and quorums."""

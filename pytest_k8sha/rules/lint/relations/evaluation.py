@@ -1,0 +1,175 @@
+"""Applies the declared relations to a set of manifests."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube import cron
+from pytest_k8sha.core import durations
+from pytest_k8sha.rules.lint.containers.pods import TEMPLATES
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
+from pytest_k8sha.rules.lint.relations.paths import Field, find
+from pytest_k8sha.rules.lint.relations.references import Link, Problem, Resolver
+from pytest_k8sha.rules.lint.relations.schema import Claim, Declared, Kind, Limit, Quorum, Reference, Relation
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.objects import Manifest
+
+UNRESOLVED = Rule(
+    "LNT-115",
+    "warning",
+    "A reference to an object that is missing, is of another kind, or cannot be used from this namespace",
+    "The API server accepts the reference, and the object that has it does not work.",
+    "correct the reference",
+)
+CLAIMED_TWICE = Rule(
+    "LNT-116",
+    "warning",
+    "Two objects that claim the same thing",
+    "Only one of them takes effect, or they overwrite each other.",
+    "keep one of them",
+)
+CONTRADICTION = Rule(
+    "LNT-117",
+    "warning",
+    "Periods or counts that contradict each other",
+    "Each value is valid alone. Together they are refused, or one of them never takes effect.",
+    "change one of the values",
+)
+EVEN_QUORUM = Rule(
+    "LNT-118",
+    "warning",
+    "An even number of voting members",
+    "It tolerates no more failures than one member fewer, and a split into halves leaves no majority.",
+    "run three or five",
+)
+_RULES = {Reference: UNRESOLVED, Claim: CLAIMED_TWICE, Limit: CONTRADICTION, Quorum: EVEN_QUORUM}
+
+Fields = Sequence[tuple["Manifest", Field]]
+
+
+@dataclass
+class Evaluation:
+    """``rules`` has those of the systems by id. ``unresolved`` has the references to custom resources that may exist
+    elsewhere, if the manifests have others of the kind. ``checked`` has the manifests with a decided relation."""
+
+    rules: Mapping[str, Rule]
+    findings: list[Finding] = field(default_factory=list)
+    unresolved: list[Link] = field(default_factory=list)
+    checked: list[Manifest] = field(default_factory=list)
+
+    def add(self, relation: Relation, at: FieldPath, problem: Problem, name: str = "") -> None:
+        rule, (code, message, remedy) = self.rules.get(relation.rule, _RULES[type(relation)]), problem
+        severity: Severity = "error" if code == "namespace-not-admitted" else relation.severity
+        code = relation.code.replace("{name}", name) or (f"{code}:{name}" if name else code)
+        self.findings.append(rule.failed(code, at, message, remedy, severity))
+
+
+@lint_rule(*_RULES.values(), files="the fields that Kubernetes' and each system's relations declare")
+def evaluate(
+    applied: ManifestSet, declared: Sequence[Declared], counts: Mapping[tuple[Kind, str], int], result: Evaluation
+) -> None:
+    """The relations of a Pod also apply to pod templates."""
+    roots: dict[Kind, list[tuple[Manifest, Field]]] = defaultdict(list)
+    for manifest in applied.manifests:
+        kind, root = (manifest.group, manifest.kind), Field(manifest.data, FieldPath(manifest.data))
+        roots[kind].append((manifest, root))
+        if path := TEMPLATES.get(kind):
+            roots["", "Pod"] += [(manifest, template) for template in find(root, ".".join(path))]
+    links: list[Link] = []
+    for kinds, relations in declared:
+        for relation in relations:
+            fields = [(m, match) for kind in kinds for m, root in roots[kind] for match in find(root, relation.at)]
+            if isinstance(relation, Reference):
+                links += filter(None, (Link.of(relation, *each) for each in fields))
+            elif isinstance(relation, Claim):
+                _claims(relation, fields, result)
+            elif isinstance(relation, Limit):
+                _limits(relation, fields, result)
+            elif isinstance(relation, Quorum):
+                _quorums(relation, fields, result)
+    resolver = Resolver(applied, links, counts)
+    for link in links:
+        problems = list(resolver.problems(link))
+        for problem in problems:
+            result.add(link.reference, link.field.at, problem, str(link.field.value))
+        if problems or resolver.targets(link):
+            result.checked.append(link.source)
+        elif (
+            link.is_custom
+            and resolver.of_kind[link.kind]
+            and not (link.is_built_in or (link.kind, link.name) in counts)
+        ):
+            result.unresolved.append(link)
+
+
+def _text(manifest: Manifest, path: str, default: str = "") -> str:
+    return next((str(match.value) for match in find(Field(manifest.data, FieldPath(manifest.data)), path)), default)
+
+
+def _claims(claim: Claim, fields: Fields, result: Evaluation) -> None:
+    owners: dict[tuple[str, ...], Manifest] = {}
+    for manifest, (value, at, _) in fields:
+        context = (_text(manifest, path, default) for path, default in claim.within.items())
+        owner = owners.setdefault((str(value), *context), manifest)
+        if owner.ref != manifest.ref and value and "$" not in str(value):
+            resource = claim.resource.replace("{name}", str(value))
+            message = f"{owner.ref} also claims {resource}, so {claim.effect}"
+            result.add(claim, at, ("claimed-twice", message, "change or remove one of the two"), str(value))
+
+
+def _amount(value: object) -> float | None:
+    """Returns a number, or the seconds of a duration or of the longest wait for a schedule."""
+    if re.fullmatch(r"\d{1,15}", text := str(value)):
+        return int(text)
+    try:
+        return cron.longest_interval(text) if " " in text or "@" in text else durations.seconds(text)
+    except cron.CronError:
+        return None
+
+
+def _operand(root: Field, path: str, default: object) -> tuple[float | None, str, FieldPath | None]:
+    """Returns the amount, its description, and its location if the manifest has it."""
+    if path[0].isdecimal():
+        return _amount(path), path, None
+    name, match = re.findall(r"\w[\w.-]*", path.removesuffix(".value}"))[-1], next(find(root, path), None)
+    if match is None:
+        return _amount(default), f"{name} ({default} by default)", None
+    is_schedule = " " in str(match.value) or "@" in str(match.value)
+    return _amount(match.value), f"{'the longest gap of ' * is_schedule}{name} ({match.value})", match.at
+
+
+def _limits(limit: Limit, fields: Fields, result: Evaluation) -> None:
+    """An upper bound of 0 usually means that there is none."""
+    for manifest, root in fields:
+        operands = (_operand(root, *each) for each in zip((limit.less, limit.than), limit.defaults, strict=True))
+        (low, less, low_at), (high, than, high_at) = operands
+        if low is None or not high or not (at := low_at or high_at):
+            continue
+        result.checked.append(manifest)
+        if low * limit.factor > high or (low * limit.factor == high and not limit.or_equal):
+            less = less if limit.factor == 1 else f"{limit.factor:g} times {less}"
+            message = f"{than} is {'less' if limit.or_equal else 'not more'} than {less}, so {limit.effect}"
+            remedy = "raise the first value, or lower the second" if low_at and high_at else "change the value"
+            code = f"contradiction:{next(step for step in reversed(at.path) if isinstance(step, str))}"
+            result.add(limit, at, (code, message, remedy))
+
+
+def _quorums(quorum: Quorum, fields: Fields, result: Evaluation) -> None:
+    groups: dict[object, list[tuple[Manifest, Field]]] = defaultdict(list)
+    for index, (manifest, match) in enumerate(fields):
+        key = (manifest.namespace, _text(manifest, quorum.shared_by)) if quorum.shared_by else index
+        groups[key].append((manifest, match))
+        result.checked.append(manifest)
+    for members in groups.values():
+        sizes = (len(match.value) if isinstance(match.value, list) else match.value for _, match in members)
+        if (count := sum(size for size in sizes if isinstance(size, int))) > 0 and count % 2 == 0:
+            message = f"{count} voting members tolerate no more failures than {count - 1}; {quorum.effect}"
+            result.add(quorum, members[0][1].at, ("even-quorum", message, f"run {count + 1}"))

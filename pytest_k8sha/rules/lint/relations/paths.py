@@ -1,0 +1,61 @@
+"""Finds the fields that a path of ``relations.yaml`` names. docs/writing-systems.md describes the notation."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from functools import cache
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+
+_STEP = re.compile(r"\[[^\]]*\]|'[^']*'|[^.\[']+")
+
+
+class Field(NamedTuple):
+    """A value with its location. ``siblings`` is the mapping that has it, unless it is an item of a list."""
+
+    value: Any
+    at: FieldPath
+    siblings: Mapping[str, Any] = {}
+
+
+@cache
+def alternatives(path: str) -> list[list[str]]:
+    """Returns the steps of each path that results from expanding ``{a,b}``."""
+    if match := re.search(r"\{([^{}]*)\}", path):
+        expanded = (path[: match.start()] + option + path[match.end() :] for option in match[1].split(","))
+        return [steps for each in expanded for steps in alternatives(each)]
+    return [_STEP.findall(path)]
+
+
+def find(root: Field, path: str) -> Iterator[Field]:
+    """Yields the fields below ``root`` that have a value. A field of another type than the path expects has none."""
+    for steps in alternatives(path):
+        fields = [root]
+        for step in steps:
+            if not (fields := [child for parent in fields for child in _children(parent, step)]):
+                break
+        yield from fields
+
+
+def _children(parent: Field, step: str) -> list[Field]:
+    value, at, _ = parent
+    if not step.startswith("["):
+        key = step.strip("'")
+        return [Field(value[key], at / key, value)] if isinstance(value, dict) and value.get(key) is not None else []
+    items = [Field(item, at / index) for index, item in enumerate(value)] if isinstance(value, list) else [parent]
+    if (condition := step[1:-1]).startswith("--"):
+        flags = ((str(item.value).partition("="), item.at) for item in items)
+        return [Field(text, location) for (flag, _, text), location in flags if flag == condition]
+    return [item for item in items if not condition or _holds(item, condition)]
+
+
+def _holds(item: Field, condition: str) -> bool:
+    if condition.startswith("!"):
+        return not _holds(item, condition[1:])
+    path, has_value, expected = condition.partition("=")
+    if has_value:
+        return any(str(match.value).lower() == expected.lower() for match in find(item, f"{path}[]"))
+    return any(match.value for match in find(item, path))

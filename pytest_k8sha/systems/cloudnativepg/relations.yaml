@@ -1,0 +1,43 @@
+Backup.postgresql.cnpg.io ScheduledBackup.postgresql.cnpg.io Pooler.postgresql.cnpg.io Database.postgresql.cnpg.io Publication.postgresql.cnpg.io Subscription.postgresql.cnpg.io:
+  references:
+  - {at: spec.cluster.name, to: Cluster.postgresql.cnpg.io, together: true, effect: the operator never acts on it}
+Cluster.postgresql.cnpg.io:
+  references:
+  - at: spec.imageCatalogRef.name
+    to: ImageCatalog.postgresql.cnpg.io ClusterImageCatalog.postgresql.cnpg.io
+    effect: no instance is created
+  - at: spec.plugins[].parameters.barmanObjectName
+    to: ObjectStore.barmancloud.cnpg.io
+    together: true
+    effect: no WAL is archived
+  - at: spec.backup.barmanObjectStore.s3Credentials.{accessKeyId,secretAccessKey}.name
+    to: Secret
+    effect: no WAL is archived
+  - {at: "spec.{bootstrap.initdb.secret,superuserSecret}.name", to: Secret, effect: the user gets no password}
+  claims:
+  - at: spec.backup.barmanObjectStore.serverName
+    resource: the archive {name}
+    within: {spec.backup.barmanObjectStore.destinationPath: "", spec.backup.barmanObjectStore.endpointURL: ""}
+    effect: the second cluster cannot archive its WAL
+  limits:
+  - {at: spec, less: maxSyncReplicas, than: instances, severity: error, effect: &refused the operator refuses it}
+  - {at: spec, less: minSyncReplicas, than: maxSyncReplicas, or_equal: true, severity: error, effect: *refused}
+  - at: spec[!postgresql.synchronous.standbyNamesPre][!postgresql.synchronous.standbyNamesPost]
+    less: postgresql.synchronous.number
+    than: instances
+    effect: there are too few standbys to confirm a write
+  - at: spec.primaryLease
+    less: renewDeadlineSeconds
+    than: leaseDurationSeconds
+    defaults: [10, 15]
+    effect: the lease can expire while the primary still holds it
+  - at: spec.primaryLease
+    less: retryPeriodSeconds
+    factor: 1.2
+    than: renewDeadlineSeconds
+    defaults: [2, 10]
+    effect: the primary has no time to retry a renewal
+  - at: spec
+    less: smartShutdownTimeout
+    than: stopDelay
+    effect: no time is left for a fast shutdown after the smart one

@@ -1,0 +1,19 @@
+ScaledObject.keda.sh ScaledJob.keda.sh:
+  references:
+  - at: spec.triggers[].authenticationRef.name
+    to: TriggerAuthentication.keda.sh ClusterTriggerAuthentication.keda.sh
+    together: true
+    effect: the trigger has no credentials
+ScaledObject.keda.sh:
+  limits:
+  - {at: spec, less: minReplicaCount, than: maxReplicaCount, or_equal: true, defaults: [0, 100], severity: error, effect: KEDA refuses it}
+  - {at: spec, less: idleReplicaCount, than: minReplicaCount, severity: error, effect: KEDA refuses it}
+ScaledObject.keda.sh HorizontalPodAutoscaler.autoscaling:
+  claims:
+  - at: "[!metadata.ownerReferences][!metadata.annotations.'scaledobject.keda.sh/transfer-hpa-ownership'].spec.scaleTargetRef.name"
+    resource: the workload {name}
+    within: {metadata.namespace: "", spec.scaleTargetRef.kind: Deployment}
+    effect: neither autoscaler scales it
+TriggerAuthentication.keda.sh:
+  references:
+  - {at: "spec.secretTargetRef[].name", to: Secret, effect: the trigger has no credentials}

@@ -1,0 +1,13 @@
+# The community operator and Percona's operator. An arbiter also votes.
+MongoDBCommunity.mongodbcommunity.mongodb.com:
+  references:
+  - {at: "spec.users[].passwordSecretRef.name", to: Secret, effect: the user is not created}
+  quorums:
+  - {at: "spec[!arbiters][!memberConfig].members", effect: &majority a primary needs a majority}
+PerconaServerMongoDB.psmdb.percona.com:
+  quorums:
+  - at: spec[!unsafeFlags.replsetSize].replsets[!arbiter.enabled][!externalNodes].size
+    effect: *majority
+PerconaServerMongoDBBackup.psmdb.percona.com PerconaServerMongoDBRestore.psmdb.percona.com:
+  references:
+  - {at: spec.clusterName, to: PerconaServerMongoDB.psmdb.percona.com, together: true, effect: it fails}
