@@ -43,7 +43,7 @@ spec:
         ("apiVersion: cluster.x-k8s.io/v1beta1\nkind: Cluster\n", ["LNT-002"]),
         ("virtual_server 10.0.0.1 443 {\n  protocol TCP\n}\n", []),
         ("controlPlane: {statefulSet: {image: {tag: edge}}}\n", []),
-        ("controlPlane:\n  distro:\n    k8s:\n      version: {{ .Version }}\n", ["LNT-001"]),
+        ("controlPlane:\n  distro:\n    k8s:\n      version: {{ .Version }}\n", ["not-rendered"]),
     ],
 )
 def test_a_configuration_file_is_not_an_incomplete_object(text: str, expected: list[str]) -> None:
