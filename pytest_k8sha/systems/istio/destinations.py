@@ -85,6 +85,10 @@ def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[F
         else:
             message = "without outlierDetection, Istio neither prefers the caller's locality nor fails over from it"
             yield NO_FAILOVER.failed("no-outlier-detection", location, message, remedy)
+    elif pinned := [entry for entry in locality.get("distribute") or [] if _has_one_locality(entry)]:
+        message = f"all requests from {pinned[0].get('from')} go to one locality, and none to another when it fails"
+        remedy = "give a second locality a weight, or replace distribute with failover"
+        yield NO_FAILOVER.failed("one-locality", location / "distribute", message, remedy, "warning")
     elif fails_over:
         if (percent := detection.get("maxEjectionPercent", 100)) < 100:
             message = (
@@ -96,6 +100,12 @@ def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[F
             message = f"when fewer than {percent} % of the endpoints are healthy, failed ones get requests again"
             field = at / "outlierDetection" / "minHealthPercent"
             yield NO_FAILOVER.failed("panic-threshold", field, message, "set it to 0", "note")
+
+
+def _has_one_locality(entry: Object) -> bool:
+    """Istio removes the endpoints of each locality that has no weight."""
+    localities = [name for name, weight in (entry.get("to") or {}).items() if weight]
+    return len(localities) == 1 and localities != ["*"]
 
 
 def locality_setting(locality: Object, at: FieldPath) -> Iterator[Finding]:

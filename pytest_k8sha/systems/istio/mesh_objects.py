@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
@@ -56,6 +57,19 @@ def overlap(first: str, second: str) -> bool:
     return fnmatchcase(first, second) or fnmatchcase(second, first)
 
 
+def exported_to(obj: Object) -> set[str]:
+    """Returns the namespaces that see an object or a Service; ``*`` stands for all."""
+    annotation = (obj["metadata"].get("annotations") or {}).get(f"{NETWORKING}/exportTo", "")
+    names = spec_of(obj).get("exportTo") or annotation.replace(",", " ").split() or ["*"]
+    return {namespace_of(obj) if name == "." else name for name in names}
+
+
+def mesh_hosts(obj: Object) -> list[str]:
+    """Returns the hosts of a VirtualService or ServiceEntry for callers inside the mesh."""
+    is_inside = "mesh" in (spec_of(obj).get("gateways") or ["mesh"])
+    return [full_host(host, namespace_of(obj)) for host in spec_of(obj).get("hosts") or [] if is_inside]
+
+
 class MeshObjects:
     def __init__(self, scope: Scope) -> None:
         self.scope, self.is_cluster = scope, isinstance(scope, ClusterScope)
@@ -76,6 +90,20 @@ class MeshObjects:
     def entry_hosts(self) -> list[str]:
         entries = self.scope.objects(NETWORKING, "ServiceEntry")
         return [host for entry in entries for host in spec_of(entry).get("hosts") or []]
+
+    def rivals(self, obj: Object) -> Iterator[tuple[str, Object]]:
+        """Yields the other objects of the kind with one of its `mesh_hosts`. A more specific host takes precedence."""
+        for host in mesh_hosts(obj):
+            yield from ((host, other) for other in self.by_host[obj["kind"], host] if other is not obj)
+
+    @cached_property
+    def by_host(self) -> dict[tuple[str, str], list[Object]]:
+        index = defaultdict(list)
+        for kind in ("VirtualService", "ServiceEntry"):
+            for obj in self.scope.objects(NETWORKING, kind):
+                for host in mesh_hosts(obj):
+                    index[kind, host].append(obj)
+        return index
 
     def destination_rules(self, host: str) -> list[Object]:
         return [rule for pattern, rule in self._destination_rules if overlap(host, pattern)]

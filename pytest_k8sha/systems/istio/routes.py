@@ -12,7 +12,10 @@ from pytest_k8sha.systems.istio.mesh_objects import (
     NEVER_MATCHES,
     NO_DESTINATION,
     REFUSED,
+    SECURITY,
+    exported_to,
     full_host,
+    mesh_hosts,
     mesh_of,
     namespace_of,
     overlap,
@@ -55,16 +58,8 @@ def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
             continue
         home = namespace if home in {"", "."} else home
         if gateway := mesh.scope.by_name(NETWORKING, "Gateway", home).get(name):
-            served = [host.rpartition("/")[2] for s in spec_of(gateway).get("servers") or [] for host in s["hosts"]]
-            has_variable = "$" in "".join((*hosts, *served))
-            if (
-                hosts
-                and not has_variable
-                and not any(overlap(host, full_host(other, home)) for host in hosts for other in served)
-            ):
-                message = f"Gateway {home}/{name} serves none of its hosts, only {', '.join(sorted({*served}))}"
-                remedy = "add the host to a server of the Gateway"
-                yield NEVER_MATCHES.failed(f"host-not-served:{name}", at / "gateways" / index, message, remedy)
+            yield from _served(hosts, gateway, at / "gateways" / index)
+            yield from _claims_without_token(obj, gateway, mesh)
         elif mesh.is_cluster:
             message, remedy = f"Gateway {home}/{name} does not exist", "create it, or refer to it as NAMESPACE/NAME"
             yield NEVER_MATCHES.failed(f"no-gateway:{name}", at / "gateways" / index, message, remedy)
@@ -77,10 +72,45 @@ def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
             yield NEVER_MATCHES.failed(f"mesh-only:{host}", at / "hosts", message, remedy, "warning")
 
 
+def _served(hosts: list[str], gateway: Object, at: FieldPath) -> Iterator[Finding]:
+    """A host of a server, in the form NAMESPACE/HOST, accepts only the VirtualServices of that namespace."""
+    home, name, namespace = namespace_of(gateway), name_of(gateway), namespace_of(at.obj)
+    served = [host.rpartition("/") for server in spec_of(gateway).get("servers") or [] for host in server["hosts"]]
+    if not hosts or "$" in f"{hosts}{served}":
+        return
+    matching = (owner for owner, _, other in served if any(overlap(host, full_host(other, home)) for host in hosts))
+    owners = {home if owner == "." else owner or "*" for owner in matching}
+    if not owners:
+        names = ", ".join(sorted({host for _, _, host in served}))
+        message = f"Gateway {home}/{name} serves none of its hosts{names and f', only {names}'}"
+        yield NEVER_MATCHES.failed(f"host-not-served:{name}", at, message, "add the host to a server of the Gateway")
+    elif not owners & {"*", namespace}:
+        message = f"Gateway {home}/{name} accepts routes for its hosts only from {', '.join(sorted(owners))}"
+        remedy = f"add {namespace}/{hosts[0]} to the hosts of the Gateway's server"
+        severity: Severity = "warning" if namespace == "default" else "error"  # it may be applied to another one
+        yield NEVER_MATCHES.failed(f"namespace-not-served:{name}", at, message, remedy, severity)
+    elif not exported_to(at.obj) & {"*", home}:
+        message = f"it is not exported to {home}, so the pods of Gateway {name} ignore it if they run there"
+        remedy = "add the namespace of the gateway's pods to exportTo"
+        yield NEVER_MATCHES.failed(f"not-exported:{name}", at, message, remedy, "warning")
+
+
+def _claims_without_token(obj: Object, gateway: Object, mesh: MeshObjects) -> Iterator[Finding]:
+    if "@request.auth.claims" in str(obj["spec"]) and not mesh.scope.anywhere(SECURITY, "RequestAuthentication"):
+        message = "it routes by the claims of a token, which never match without a RequestAuthentication"
+        remedy = f"unless one exists, create it for the pods of Gateway {name_of(gateway)}"
+        yield NEVER_MATCHES.failed("claims-not-read", FieldPath(obj, ("spec", "http")), message, remedy, "warning")
+
+
 def _shadowed(route: Object, earlier: list[Object], at: FieldPath) -> Iterator[Finding]:
     """A request that no route of a delegate matches goes on to the next route."""
     matches = [match for other in earlier if "delegate" not in other for match in other.get("match") or [{}]]
-    if all(any(_covers(wider, match) for wider in matches) for match in route.get("match") or [{}]):
+    covered = [any(_covers(wider, match) for wider in matches) for match in route.get("match") or [{}]]
+    if any(covered) and not all(covered):
+        message, index = "this match is never used, because an earlier route takes its requests", covered.index(True)
+        code, remedy = f"match-shadowed:{at.path[-1]}", "put the more specific route first, or remove this match"
+        yield NEVER_MATCHES.failed(code, at / "match" / index, message, remedy, "warning")
+    elif all(covered):
         message = "this route is never used, because earlier routes match all of its requests"
         code, remedy = f"route-shadowed:{at.path[-1]}", "put the more specific route first, or remove this one"
         yield NEVER_MATCHES.failed(code, at, message, remedy, None if route.get("match") else "warning")
@@ -139,10 +169,15 @@ def _destination(destination: Object, mesh: MeshObjects, at: FieldPath, effect: 
             message = f"no Service or ServiceEntry has the host {written}, so {effect}"
             yield NO_DESTINATION.failed(f"no-host:{written}", at / "host", message, "correct the host")
     ports = [port["port"] for port in spec_of(service or {}).get("ports") or []]
-    if ports and (number := value_at(destination, "port.number")) and number not in ports and not is_entry:
+    number, entries = value_at(destination, "port.number"), mesh.by_host["ServiceEntry", host]
+    if ports and number and number not in ports and not entries:
         message = f"Service {written} has no port {number}, so {effect}"
         remedy = f"use a port of the Service, not of its pods: {', '.join(map(str, ports))}"
         yield NO_DESTINATION.failed(f"no-port:{written}:{number}", at / "port", message, remedy)
+    if len({*ports}) > 1 and not number and host not in mesh_hosts(at.obj):
+        message = f"Service {written} has several ports; unless one is the port that a request arrives on, {effect}"
+        yield NO_DESTINATION.failed(f"port-not-chosen:{written}", at, message, "set port.number", "warning")
+    yield from _hidden([*filter(None, [service]), *entries], written, at / "host")
     if not subset:
         return
     rules = mesh.destination_rules(host)
@@ -160,6 +195,16 @@ def _destination(destination: Object, mesh: MeshObjects, at: FieldPath, effect: 
         yield NO_DESTINATION.failed(f"no-subset:{written}:{subset}", at / "subset", message, remedy, severity)
     elif service and len(subsets) == 1:
         yield from _empty_subset(subsets[0], service, mesh, at / "subset", effect)
+
+
+def _hidden(owners: list[Object], host: str, at: FieldPath) -> Iterator[Finding]:
+    """Finds a destination that is not exported to the namespaces that use the route."""
+    visible = {namespace for owner in owners for namespace in exported_to(owner)}
+    callers = exported_to(at.obj) - {"*"} or {namespace_of(at.obj)}
+    if owners and "*" not in visible and not callers & visible:
+        message = f"{host} is exported only to {', '.join(sorted(visible))}, so requests from {min(callers)} fail"
+        remedy = f"add the namespace of the callers to exportTo of the {owners[0]['kind']}"
+        yield NO_DESTINATION.failed(f"not-exported:{host}", at, message, remedy, "warning")
 
 
 def _is_defined_elsewhere(host: str, subset: str, mesh: MeshObjects) -> bool:
@@ -211,12 +256,23 @@ def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
         yield TEST_TRAFFIC.failed("writes-retried", at / "retries", message, remedy, "note")
 
 
-@lint_rule(REFUSED, kinds=[(NETWORKING, "Gateway")])
-def gateway(obj: Object, _: Scope) -> Iterator[Finding]:
+@lint_rule(REFUSED, NEVER_MATCHES, kinds=[(NETWORKING, "Gateway")])
+def gateway(obj: Object, scope: Scope) -> Iterator[Finding]:
+    selector = spec_of(obj).get("selector") or {}
+    pods = [pod for pod in scope.pods if selector and selector.items() <= pod.labels.items()]
+    services = [
+        s for pod in pods for s in scope.by_name("", "Service", pod.namespace).values() if pod.is_selected_by(s)
+    ]
+    ports = {
+        port.get(key) for s in services for port in spec_of(s).get("ports") or [] for key in ("port", "targetPort")
+    }
     for index, server in enumerate(spec_of(obj).get("servers") or []):
         at, tls = FieldPath(obj, ("spec", "servers", index)), server.get("tls") or {}
         protocol, mode = server["port"]["protocol"].upper(), tls.get("mode")
         has_certificate = tls.keys() & {"credentialName", "credentialNames", "serverCertificate", "tlsCertificates"}
+        if ports and (number := server["port"]["number"]) not in ports:
+            message = f"Service {name_of(services[0])} of its pods has no port {number}, so no request arrives there"
+            yield NEVER_MATCHES.failed(f"port-not-exposed:{number}", at / "port", message, "add the port", "warning")
         if protocol in {"HTTPS", "TLS"} and server.get("tls") is None:
             yield REFUSED.failed("no-tls", at, f"the {protocol} server has no tls settings", "set tls.mode")
         elif mode in {"SIMPLE", "MUTUAL"} and protocol in {"HTTP", "HTTP2", "GRPC"}:

@@ -1,0 +1,97 @@
+"""Rules for objects of Istio that compete for a host, a port or a pod."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.extension import FieldPath, lint_rule, name_of, value_at
+from pytest_k8sha.rules.lint.relations.evaluation import CLAIMED_TWICE
+from pytest_k8sha.systems.istio.mesh_objects import (
+    NETWORKING,
+    NEVER_MATCHES,
+    exported_to,
+    mesh_of,
+    namespace_of,
+    spec_of,
+)
+
+if TYPE_CHECKING:
+    from pytest_k8sha.extension import Finding, Object, Scope
+
+_PLAIN_HTTP = {"HTTP", "HTTP2", "GRPC", "GRPC-WEB"}
+
+
+def _title(obj: Object) -> str:
+    return f"{obj['kind']} {namespace_of(obj)}/{name_of(obj)}"
+
+
+@lint_rule(CLAIMED_TWICE, kinds=[(NETWORKING, "VirtualService"), (NETWORKING, "ServiceEntry")])
+def shared_hosts(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Istio merges the VirtualServices of a host only on a gateway."""
+    for host, other in mesh_of(scope).rivals(obj):
+        ours, theirs = exported_to(obj), exported_to(other)
+        if "*" not in ours | theirs and not ours & theirs:
+            continue
+        at = FieldPath(obj, ("spec", "hosts"))
+        if obj["kind"] == "VirtualService":
+            message = f"{_title(other)} also routes {host} inside the mesh, where Istio uses only one of them"
+            yield CLAIMED_TWICE.failed(f"shared-host:{host}", at, message, "put the routes into one VirtualService")
+            return
+        protocols = {port["number"]: port.get("protocol", "").upper() for port in spec_of(other).get("ports") or []}
+        for port in spec_of(obj).get("ports") or []:
+            if (protocol := protocols.get(port["number"])) and protocol != port.get("protocol", protocol).upper():
+                message = f"{_title(other)} declares {host}:{port['number']} as {protocol}; only one protocol applies"
+                yield CLAIMED_TWICE.failed(f"shared-port:{host}", at, message, "use the same protocol in both")
+                return
+
+
+@lint_rule(CLAIMED_TWICE, kinds=[(NETWORKING, "Gateway")])
+def shared_listeners(gateway: Object, scope: Scope) -> Iterator[Finding]:
+    selector = (spec_of(gateway).get("selector") or {}).items()
+    for other in scope.objects(NETWORKING, "Gateway"):
+        theirs = (spec_of(other).get("selector") or {}).items()
+        if other is gateway or not (selector and theirs and (selector <= theirs or theirs <= selector)):
+            continue
+        for index, server in enumerate(spec_of(gateway).get("servers") or []):
+            for rival in spec_of(other).get("servers") or []:
+                if conflict := _conflict(server, rival, selects_all=selector <= theirs):
+                    at, port = FieldPath(gateway, ("spec", "servers", index)), server["port"]["number"]
+                    message = f"on port {port} of the same pods, {_title(other)} {conflict[1]}"
+                    yield CLAIMED_TWICE.failed(f"{conflict[0]}:{port}", at, message, "keep one server for both")
+                    return
+
+
+def _conflict(server: Object, rival: Object, *, selects_all: bool) -> tuple[str, str] | None:
+    """Plain HTTP servers are merged, and TLS servers are told apart by their hosts."""
+    if any(value_at(server, key) != value_at(rival, key) for key in ("port.number", "bind")) or "port" not in server:
+        return None
+    protocols = {each["port"]["protocol"].upper() for each in (server, rival)}
+    if protocols <= _PLAIN_HTTP:
+        return None
+    if not protocols <= {"HTTPS", "TLS"}:
+        return "shared-port", f"has a {rival['port']['protocol']} server, so Istio drops one of the two"
+    ours, theirs = ({host.rpartition("/")[2] for host in each["hosts"]} for each in (server, rival))
+    if shared := ours & theirs:
+        return "shared-host", f"also serves {min(shared)} with TLS, so Istio drops one of the two servers"
+    certificate = value_at(server, "tls.credentialName")
+    if selects_all and certificate and certificate == value_at(rival, "tls.credentialName"):
+        return "shared-certificate", "has the same certificate, so a browser that reuses its connection gets a 404"
+    return None
+
+
+@lint_rule(CLAIMED_TWICE, NEVER_MATCHES, kinds=[(NETWORKING, "Sidecar")])
+def sidecar(obj: Object, scope: Scope) -> Iterator[Finding]:
+    namespace, at = namespace_of(obj), FieldPath(obj, ("spec", "workloadSelector"))
+    selector, pods = value_at(obj, "spec.workloadSelector.labels") or {}, mesh_of(scope).pods[namespace]
+    selected = [pod for pod in pods if selector.items() <= pod.labels.items()]
+    if selector and pods and not selected:
+        message = f"it selects no pod of {namespace} in the manifests"
+        yield NEVER_MATCHES.failed("selects-no-pod", at, message, "use the labels of the pod template", "warning")
+    for other in scope.by_name(NETWORKING, "Sidecar", namespace).values():
+        theirs = value_at(other, "spec.workloadSelector.labels") or {}
+        overlaps = selector and theirs and any(theirs.items() <= pod.labels.items() for pod in selected)
+        if other is not obj and (theirs == selector or overlaps):
+            message = f"{_title(other)} applies to the same pods, and Istio uses only one of them"
+            yield CLAIMED_TWICE.failed("shared-pods", at, message, "merge the two Sidecars")
+            return
