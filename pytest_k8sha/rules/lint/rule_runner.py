@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint import text_files
+from pytest_k8sha.rules.lint import cluster_wide_policies, text_files
 from pytest_k8sha.rules.lint.api_versions import class_of
 from pytest_k8sha.rules.lint.config_files import lint_config_map
 from pytest_k8sha.rules.lint.containers import backups, container_spec, health_checks, kubectl, scripts, servers
@@ -26,7 +26,17 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
 
 BUILT_IN = LintRules.of(
-    scripts, backups, kubectl, servers, health_checks, container_spec, limits, peers, roles, definitions
+    scripts,
+    backups,
+    kubectl,
+    servers,
+    health_checks,
+    container_spec,
+    limits,
+    peers,
+    roles,
+    definitions,
+    cluster_wide_policies,
 )
 CONTAINER_RULES = BUILT_IN.containers
 

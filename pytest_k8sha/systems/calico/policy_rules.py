@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule
+from pytest_k8sha.extension import FieldPath, lint_rule, value_at
+from pytest_k8sha.rules.lint.cluster_wide_policies import CUTS_OFF_SYSTEM, denies_system, has_system_policy
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
@@ -68,6 +69,26 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
             message = f"{selector} selects no pod in {namespace}{'' if is_cluster(scope) else ' of these manifests'}"
             remedy = "use the labels of the pods that it is meant for"
             yield UNUSED_POLICY.failed("selects-no-pod", at / "selector", message, remedy)
+
+
+@lint_rule(CUTS_OFF_SYSTEM, kinds=[(group, KINDS[1]) for group in GROUPS])
+def default_deny(policy: Object, scope: Scope) -> Iterator[Finding]:
+    """Calico denies what no policy allows, once a policy of that direction selects a pod."""
+    spec = policy.get("spec") or {}
+    if not _selects_system(policy) or spec.get("preDNAT") or spec.get("doNotTrack") or has_system_policy(scope):
+        return
+    policies = [other for group in GROUPS for kind in KINDS for other in scope.anywhere(group, kind)]
+    exempting = [other for other in policies if _selects_system(other) or "kube-system" in str(other)]
+    for direction in map(str.lower, spec.get("types") or ["Egress" if spec.get("egress") else "Ingress"]):
+        rules = [rule for other in exempting for rule in value_at(other, f"spec.{direction}") or ()]
+        if not any(rule.get("action") in {"Allow", "Pass"} for rule in rules):
+            yield denies_system(FieldPath(policy, ("spec", "selector")), direction)
+
+
+def _selects_system(policy: Object) -> bool:
+    selectors = (value_at(policy, f"spec.{key}") for key in ("selector", "namespaceSelector", "serviceAccountSelector"))
+    everything = {"", "all()", "has(projectcalico.org/name)", "has(kubernetes.io/metadata.name)"}
+    return policy["kind"] == KINDS[1] and all((selector or "").strip() in everything for selector in selectors)
 
 
 def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:

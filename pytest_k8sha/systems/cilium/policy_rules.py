@@ -7,6 +7,7 @@ from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, condition, lint_rule, redact_text, selects, value_at
+from pytest_k8sha.rules.lint.cluster_wide_policies import CUTS_OFF_SYSTEM, denies_system, has_system_policy
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
 
@@ -113,6 +114,25 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
             message = f"its endpointSelector selects no pod{where}{'' if is_cluster(scope) else ' of these manifests'}"
             remedy = "use the labels of the pods that it is meant for"
             yield UNUSED_POLICY.failed("selects-no-pod", at / "endpointSelector", message, remedy)
+
+
+@lint_rule(CUTS_OFF_SYSTEM, kinds=[("cilium.io", KINDS[1])])
+def default_deny(policy: Object, scope: Scope) -> Iterator[Finding]:
+    """Any rule turns on the default deny of its direction, and an empty rule allows nothing."""
+    specs = [(spec, p) for kind in KINDS for p in scope.anywhere("cilium.io", kind) for spec, _ in _specs(p)]
+    exempting = [s for s, p in specs if (p["kind"] == KINDS[1] and _selects_all(s)) or "kube-system" in str(p)]
+    for spec, at in _specs(policy):
+        for direction, peers in (("ingress", "fromEntities"), ("egress", "toEntities")):
+            denied = {entity for rule in spec.get(f"{direction}Deny") or () for entity in rule.get(peers) or ()}
+            has_rule = spec.get(direction) or spec.get(f"{direction}Deny")
+            is_default = has_rule and value_at(spec, f"enableDefaultDeny.{direction}") is not False
+            is_exempt = has_system_policy(scope) or any(any(other.get(direction) or ()) for other in exempting)
+            if _selects_all(spec) and (denied & {"all", "cluster"} or (is_default and not is_exempt)):
+                yield denies_system(at / "endpointSelector", direction)
+
+
+def _selects_all(spec: Object) -> bool:
+    return "endpointSelector" in spec and not any((spec["endpointSelector"] or {}).values())
 
 
 def _on_pod_labels(selector: Object) -> Object | None:

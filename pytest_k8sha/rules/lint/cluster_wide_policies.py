@@ -1,0 +1,55 @@
+"""The rule for a cluster-wide network policy that also isolates the cluster's own pods. Network add-ons share it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
+
+CUTS_OFF_SYSTEM = Rule(
+    "LNT-119",
+    "warning",
+    "A cluster-wide default deny that includes kube-system",
+    "DNS and other add-ons can no longer reach the API server, or be reached.",
+    "exclude kube-system and the namespaces of the add-ons from the policy, or allow their traffic first",
+)
+_GROUP = "policy.networking.k8s.io"
+_KINDS = [(_GROUP, kind) for kind in ("AdminNetworkPolicy", "BaselineAdminNetworkPolicy", "ClusterNetworkPolicy")]
+
+
+def denies_system(at: FieldPath, direction: str) -> Finding:
+    message = f"it denies the {direction} of all pods, including DNS in kube-system, and no policy here exempts them"
+    return CUTS_OFF_SYSTEM.failed(f"denies-system:{direction}", at, message)
+
+
+def _is_everything(peer: Object) -> bool:
+    selectors = [peer["namespaces"]] if "namespaces" in peer else list((peer.get("pods") or {}).values())
+    is_all_pods = bool(selectors) and not any(any((selector or {}).values()) for selector in selectors)
+    return is_all_pods or "0.0.0.0/0" in (peer.get("networks") or ())
+
+
+@lint_rule(CUTS_OFF_SYSTEM, kinds=_KINDS)
+def admin_policy(policy: Object, scope: Scope) -> Iterator[Finding]:
+    policies = [other for kind in _KINDS for other in scope.anywhere(*kind)]
+    is_baseline = policy["kind"].startswith("Baseline") or value_at(policy, "spec.tier") == "Baseline"
+    if not _is_everything(value_at(policy, "spec.subject") or {}) or (is_baseline and has_system_policy(scope)):
+        return
+    for direction, peers in (("ingress", "from"), ("egress", "to")):
+        if all(rule["action"] == "Deny" for other in policies for rule in value_at(other, f"spec.{direction}") or ()):
+            for index, rule in enumerate(value_at(policy, f"spec.{direction}") or ()):
+                if not rule.keys() & {"ports", "protocols"} and any(map(_is_everything, rule[peers])):
+                    yield denies_system(FieldPath(policy, ("spec", direction, index)), direction)
+
+
+def has_system_policy(scope: Scope) -> bool:
+    """Whether kube-system has a NetworkPolicy, which may allow what a default denies."""
+    policies = scope.anywhere("networking.k8s.io", "NetworkPolicy")
+    return any(policy["metadata"].get("namespace") == "kube-system" for policy in policies)
