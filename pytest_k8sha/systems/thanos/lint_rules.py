@@ -117,6 +117,10 @@ def _query(container: Container, flags: list[Setting], at: FieldPath) -> Iterato
         remedy = "alert on absent(up{cluster=…}) for each cluster, in a group with partial_response_strategy: warn"
         yield INCOMPLETE.failed("partial-response", at, message, remedy, "note")
     replica_labels = {label for flag in flags if flag.name == "query.replica-label" for label in flag.value.split(",")}
+    for source in (each for other in pod.scope.pods if other.namespace == pod.namespace for each in other.containers):
+        if (labels := _labels_per_pod(source)) and not labels & replica_labels and "$" not in "".join(replica_labels):
+            message = f"it does not merge the replicas of {source.pod.name} by {min(labels)}, so sums count each"
+            yield INCOMPLETE.failed("replica-label", at, message, f"add --query.replica-label={min(labels)}")
     for server in pod.scope.objects(GROUP, "Prometheus"):
         label, replicas = value_at(server, "spec.replicaExternalLabelName"), value_at(server, "spec.replicas")
         label = "prometheus_replica" if label is None else str(label)
@@ -124,6 +128,24 @@ def _query(container: Container, flags: list[Setting], at: FieldPath) -> Iterato
         if has_sidecars and label and label not in replica_labels:
             message = f"it does not merge the replicas of Prometheus {server['metadata']['name']}, so sums count each"
             yield INCOMPLETE.failed("replica-label", at, message, f"add --query.replica-label={label}")
+
+
+def _labels_per_pod(container: Container) -> set[str]:
+    """Returns the external labels that tell the copies of a series apart. Without replication, Receive has no copies.
+    A router, which sets the factor for its ingesters, stores nothing."""
+    command, flags = _command_line(container) if container.repository in _IMAGE.repositories else ("", [])
+    if container.pod.replicas <= 1 or command not in {"receive", "rule"}:
+        return set()
+    if command == "receive":
+        arguments = " ".join(" ".join(c.argv) for pod in container.pod.scope.pods for c in pod.containers)
+        names = {flag.name for flag in flags}
+        is_router = any(n.startswith("receive.hashrings") for n in names) and "receive.local-endpoint" not in names
+        if is_router or not re.search(r"--receive\.replication-factor[= ][2-9]", arguments):
+            return set()
+    variables = [n for n, v in container.env.items() if value_at(v, "valueFrom.fieldRef.fieldPath") == "metadata.name"]
+    return {
+        f.value.partition("=")[0] for f in flags if f.name == "label" and any(f"$({n})" in f.value for n in variables)
+    }
 
 
 def _compact(container: Container, flags: list[Setting], at: FieldPath) -> Iterator[Finding]:
