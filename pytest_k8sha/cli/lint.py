@@ -31,12 +31,12 @@ def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
 @click.option(
     "--format",
     "format_",
-    type=click.Choice(["text", "json", "sarif"]),
+    type=click.Choice(["text", "json", "sarif", "openreports"]),
     default="text",
     show_default=True,
     is_eager=True,
     callback=_format,
-    help="The output format: text, JSON, or SARIF 2.1.0.",
+    help="The output format: text, JSON, SARIF 2.1.0, or OpenReports.",
 )
 @click.option(
     "--namespace", "-n", default="", metavar="NAME", help="The namespace for objects that do not specify one."
@@ -151,7 +151,11 @@ def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:
     from pytest_k8sha.rules.lint import output
     from pytest_k8sha.rules.lint.engine.output import fixed_line, line
 
-    if format_ != "text":
+    if format_ == "openreports":
+        from pytest_k8sha.reports import openreports
+
+        console.dump(openreports.of_lint(result))
+    elif format_ != "text":
         console.dump(output.sarif(result) if format_ == "sarif" else output.as_dict(result, fixed))
     elif result.is_gate:
         from pytest_k8sha.reports.lint import text
