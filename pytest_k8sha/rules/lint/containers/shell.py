@@ -224,7 +224,7 @@ class _Reader:
             elif len(body) == 1 and not shell_syntax.has_list(body[0]):  # the brackets change nothing
                 self.statements(node.children, place)
             else:
-                self.compound(node, node.children, _inside(place, "{", node), place)
+                self.compound(node, node.children, _group(place, self.last.operator if self.last else "", node), place)
         elif node.is_named:  # such as the subject of case
             self.word(node, [], place)
 
@@ -237,7 +237,7 @@ class _Reader:
         self.add(node.children[-1], outer, end)
 
     def add(self, node: Node, place: _Place, command: Command | None = None) -> Command:
-        if len(self.commands) > MAX_COMMANDS:
+        if len(self.commands) > MAX_COMMANDS or self.length < 0:
             raise UnknownSyntax
         command = command or Command()
         command.line, command.blocks = place.first_line + node.start_point[0], place.blocks
@@ -250,10 +250,11 @@ class _Reader:
         return command
 
     def simple(self, node: Node, place: _Place) -> None:
-        if node.type == "command" and (function := self.inlined.get(self.source(node.children[0]))):
-            if len(node.children) > 1:
-                self.arguments(node.children[1:], self.add(node, place), place)
+        if node.type == "command" and (
+            function := self.inlined.get(self.source(node.child_by_field_name("name") or node))
+        ):
             self.statements(function.named_children[1:], place)
+            self.arguments(node.children, self.last or Command(), place)
             return
         command = self.add(node, place)
         parts = [node] if node.type == "variable_assignment" else shell_syntax.words(node)
@@ -284,7 +285,7 @@ class _Reader:
             return
         end, text = Command(), argv[len(options) + 1] if has_script else command.input
         line = place.first_line + node.end_point[0] - text.count("\n")
-        inner = replace(_inside(place, "{", node), end=end, shell=command, first_line=max(line, command.line))
+        inner = replace(_group(place, command.before, node), end=end, shell=command, first_line=max(line, command.line))
         try:
             reader = _Reader(text, (), self.length)
             self.commands += reader.read(inner)
@@ -336,6 +337,7 @@ class _Reader:
         if node.type.endswith("expansion"):
             if match := _VARIABLE.fullmatch(text.strip()):
                 variables.append(name := match[1] or match[2])
+                self.length -= len(self.values.get(name, ""))
                 return text.replace(match[0], self.values.get(name, match[0]))
             for child in node.named_children:
                 self.word(child, [], place)
@@ -357,10 +359,15 @@ def _inside(place: _Place, keyword: str, node: Node) -> _Place:
     return replace(place, blocks=(*place.blocks, (keyword, node.start_byte)))
 
 
+def _group(place: _Place, before: str, node: Node) -> _Place:
+    """A group after ``&&`` or ``||`` is a branch."""
+    return _inside(place, before if before in {"&&", "||"} else "{", node)
+
+
 def _unescape(text: str, node: Node) -> str:
     escaped = r'[$`"\\]' if node.type in {"string", "heredoc_body"} else "."
     return re.sub(rf"\\(?:\n|({escaped}))", r"\1", text) if "\\" in text else text
 
 
 def _is_literal(value: str) -> bool:
-    return 0 < len(value) < 1000 and not re.search(r"[$`(]", value)
+    return 0 < len(value) < 200 and not re.search(r"[$`(]", value)

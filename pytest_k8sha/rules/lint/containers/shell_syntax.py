@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from tree_sitter import Node
 
-_MASKED = re.compile(r"\{\{[^{}\n]{0,200}\}\}|[^\t-~]|\$(?=[\s/|])|\b10#|\\[ /]|(?<=\n)\\(?=\w)")
+_MASKED = re.compile(
+    r"\{\{[^{}\n]{0,200}\}\}|[^\t-~]|\$(?=[\s/|])|\b10#|\\[ /]|(?<=\n)\\(?=\w)|(?<=<)>|>(?=/dev/null \])"
+)
 """What the parser gets as letters: templates, text that it misreads, and characters that take several bytes."""
 _NAME = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 
@@ -33,10 +35,9 @@ def parse(text: str) -> tuple[str, Node, list[Node]]:
         nodes = [root]
         for node in nodes:
             nodes += node.children
-        if not (insertions := [insertion for node in nodes for insertion in _corrections(node, text)]):
+        if not (insertions := dict(insertion for node in nodes for insertion in _corrections(node, text))):
             return text, root, nodes
-        for offset, character in sorted(insertions, reverse=True):
-            text = text[:offset] + character + text[offset:]
+        text = "".join(insertions.get(offset, "") + character for offset, character in enumerate(text))
     raise UnknownSyntax
 
 

@@ -32,6 +32,8 @@ from pytest_k8sha.rules.lint.engine.finding import FieldPath
         ("a | b | c\nd > f\ne", "a b c d e", ""),
         ('a "`b` `c`" $X/$Y.gz', "a b c", "X Y"),
         ("{{ inputs.setup }}\na größer {{ b }} {\U0010ffff $X", "{{ inputs.setup }} a", "X"),
+        ('exec 3<>/dev/a; [ -n "$X" 2>/dev/null ]', "[", "X"),
+        ("f() { a; }; B=1 f $X", "a", "X"),
         ("a <<EOF\n  $X\nEOF", "a", "X"),
         ("f() { a; }; b; f; P=/bin/c; $P; sh -ec 'd $X'; command -v e", "b a c sh d command", "P X"),
     ],
