@@ -35,19 +35,14 @@ def escaped_variables(container: Container) -> Iterator[Finding]:
     """``\\$NAME`` is left over from a here-document that once wrote the manifest. A script that passes text to another
     shell needs such escapes."""
     for script in container.scripts:
-        if "\\$" not in script.text or "<<" in script.text or script.is_open or script.runs("ssh", "su"):
+        if "<<" in script.text or script.is_open or script.runs("ssh", "su", "envsubst"):
             continue
         for command in script.commands:
-            if command.program == "for":
-                operands, effect = command.argv[3:4], "the loop runs once, on"
-            else:
-                operands, effect = (
-                    command.condition[:1] if _NUMERIC & {*command.condition[1:2]} else [],
-                    "the test fails on",
-                )
-            for text in operands:
-                match = re.match(r"\$\{?([?\w]+)", text)
-                if match and not command.shell and f"\\{text}" in "".join(script.text.split("\n")[command.line :][:1]):
+            is_loop = command.program == "for"
+            operands = command.argv[3:4] if is_loop else command.condition if _NUMERIC & {*command.condition} else []
+            for text in command.escaped:
+                if text in operands and (match := re.match(r"\$\{?([?\w]+)", text)):
+                    effect = "the loop runs once, on" if is_loop else "the test fails on"
                     yield NOT_EXPANDED.failed(
                         f"escaped-variable:{match[1]}",
                         script.at(command),

@@ -67,6 +67,8 @@ class Command:
     """Those in its redirections and here-documents."""
     input: str = ""
     """The text of its here-document or here-string."""
+    escaped: list[str] = field(default_factory=list)
+    """The arguments that start with a ``$`` after a backslash."""
     is_negated: bool = False
     end: Command | None = field(default=None, repr=False)
     """The end of the innermost compound command that it is in."""
@@ -172,7 +174,8 @@ class _Reader:
         self.commands: list[Command] = []
         self.last: Command | None = None
         self.mentions = Counter(_BARE_NAME.findall(text))
-        self.values = {name: value for name, value in environment if not self.mentions[name] and _is_literal(value)}
+        self.environment = [(name, value) for name, value in environment if not self.mentions[name]]
+        self.values = {name: (value, _Place().blocks) for name, value in self.environment if _is_literal(value)}
         calls = Counter(self.source(node) for node in nodes if node.type == "command_name")
         functions = [(self.source(n.named_children[0]), n) for n in nodes if n.type == "function_definition"]
         definitions = Counter(name for name, _ in functions)
@@ -264,18 +267,18 @@ class _Reader:
         command.arguments = self.arguments(parts, command, place)
         if parts and self.source(parts[0]) in _RESERVED:
             raise UnknownSyntax
-        if not place.blocks and command.before not in {"&&", "||"}:
+        if command.before not in {"&&", "||"}:
             self.remember(command)
         if parts and parts[-1].type == "subshell":  # time ( … )
             self.statement(parts[-1], place)
         self.inner_script(command, node, place)
 
     def remember(self, command: Command) -> None:
-        """A variable keeps its value if nothing else names it, as ``read`` or ``for`` would."""
+        """A variable keeps its value within its block if nothing else names it, as ``read`` or ``for`` would."""
         pairs = [] if command.arguments else list(command.assignments.items())
         if command.arguments[:1] in (["export"], ["readonly"]):
             pairs = [argument.partition("=")[::2] for argument in command.arguments[1:]]
-        self.values |= {name: value for name, value in pairs if self.mentions[name] == 1 and _is_literal(value)}
+        self.values |= {name: (v, command.blocks) for name, v in pairs if self.mentions[name] == 1 and _is_literal(v)}
 
     def inner_script(self, command: Command, node: Node, place: _Place) -> None:
         argv = unwrap(command.arguments)
@@ -287,7 +290,7 @@ class _Reader:
         line = place.first_line + node.end_point[0] - text.count("\n")
         inner = replace(_group(place, command.before, node), end=end, shell=command, first_line=max(line, command.line))
         try:
-            reader = _Reader(text, (), self.length)
+            reader = _Reader(text, self.environment, self.length)
             self.commands += reader.read(inner)
         except UnknownSyntax:
             self.length -= len(text)
@@ -324,6 +327,7 @@ class _Reader:
             elif node.type not in {"comment", "subshell"}:
                 text, source = self.word(node, command.variables, place), self.source(node)
                 arguments += text.split() if _VARIABLE.fullmatch(source) else [text]
+                command.escaped += [text] if source.lstrip('"').startswith("\\$") else []
         return arguments
 
     def word(self, node: Node, variables: list[str], place: _Place) -> str:
@@ -337,8 +341,9 @@ class _Reader:
         if node.type.endswith("expansion"):
             if match := _VARIABLE.fullmatch(text.strip()):
                 variables.append(name := match[1] or match[2])
-                self.length -= len(self.values.get(name, ""))
-                return text.replace(match[0], self.values.get(name, match[0]))
+                value, blocks = self.values.get(name, (match[0], ()))
+                self.length -= len(value) - len(match[0])
+                return text.replace(match[0], value) if place.blocks[: len(blocks)] == blocks else text
             for child in node.named_children:
                 self.word(child, [], place)
             return text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from itertools import pairwise
+from itertools import count, pairwise
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -14,6 +14,8 @@ _MASKED = re.compile(
     r"\{\{[^{}\n]{0,200}\}\}|[^\t-~]|\$(?=[\s/|])|\b10#|\\[ /]|(?<=\n)\\(?=\w)|(?<=<)>|>(?=/dev/null \])"
 )
 """What the parser gets as letters: templates, text that it misreads, and characters that take several bytes."""
+_MAX_OPERATORS = 4000
+"""The parser's time grows with the square of the length of a pipeline."""
 _NAME = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 
 
@@ -23,13 +25,11 @@ class UnknownSyntax(Exception):
 
 def parse(text: str) -> tuple[str, Node, list[Node]]:
     """Returns a text with the same meaning and lines, its tree and all nodes. Their offsets count its characters."""
-    import tree_sitter_bash
-    from tree_sitter import Language, Parser
-
-    parser = Parser(Language(tree_sitter_bash.language()))
+    if sum(map(text.count, "|()")) > _MAX_OPERATORS:
+        raise UnknownSyntax
     text = re.sub(r"`(?=\s+`)", '`""', text) + "\n"  # the grammar joins two substitutions
     for _ in range(5):
-        root = parser.parse(_MASKED.sub(lambda match: "x" * len(match[0]), text).encode()).root_node
+        root = _tree(_MASKED.sub(lambda match: "x" * len(match[0]), text).encode())
         if root.has_error:
             break
         nodes = [root]
@@ -39,6 +39,19 @@ def parse(text: str) -> tuple[str, Node, list[Node]]:
             return text, root, nodes
         text = "".join(insertions.get(offset, "") + character for offset, character in enumerate(text))
     raise UnknownSyntax
+
+
+def _tree(source: bytes) -> Node:
+    """On some broken texts, the parser reads ahead to the end at each word. It gets a limited number of reads."""
+    import tree_sitter_bash
+    from tree_sitter import Language, Parser
+
+    reads, limit = count(), 1000 + len(source) // 4
+    parser = Parser(Language(tree_sitter_bash.language()))
+    tree = parser.parse(lambda offset, _: source[offset : offset + 256] if next(reads) < limit else b"")
+    if next(reads) > limit:
+        raise UnknownSyntax
+    return tree.root_node
 
 
 def _corrections(node: Node, text: str) -> Iterator[tuple[int, str]]:

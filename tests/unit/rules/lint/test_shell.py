@@ -55,6 +55,13 @@ def test_lines_count_from_characters_not_bytes() -> None:
     assert [(c.line, c.arguments) for c in commands if c.program in {"b", "d"}] == [(1, ["b", "ü", "c"]), (4, ["d"])]
 
 
+@pytest.mark.parametrize(
+    "text", ["a|" * 90_000, ("x=(" + "a" * 40) * 3900, "a) " * 3900, "a <<E " * 500, "! " * 5000], ids=len
+)
+def test_a_text_that_is_slow_to_parse_is_refused(text: str) -> None:
+    assert shell.parse(text) is None
+
+
 def test_a_huge_script_is_not_parsed() -> None:
     """Some rules compare each command with the rest of the script."""
     assert shell.parse("a;" * shell.MAX_COMMANDS) is not None
