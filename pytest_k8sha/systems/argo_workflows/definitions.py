@@ -46,15 +46,15 @@ def target(reference: Object, namespace: str) -> tuple[str, str, str]:
 def always_has(obj: Object, scope: Scope, has: Callable[[Object], object]) -> bool:
     """Whether each workflow that runs a definition has a setting. A template gets those of the workflows that call
     it; one that nothing in ``scope`` calls is submitted as it is."""
-    pending, seen = [obj], {id(obj)}
+    pending, visited = [obj], {id(obj)}
     for current in pending:
         if has(spec_of(current)[0]):
             continue
         callers = [other for kind in KINDS for other in scope.objects(GROUP, kind) if _calls(other, current)]
         if not callers:
             return False
-        pending += [caller for caller in callers if id(caller) not in seen]
-        seen.update(map(id, callers))
+        pending += [caller for caller in callers if id(caller) not in visited]
+        visited.update(map(id, callers))
     return True
 
 

@@ -106,7 +106,7 @@ def _ignored_failures(script: Script, name: str) -> Iterator[Finding]:
         verifies = command.program == "kubectl" and arguments & {"wait", "status"}
         matters = arguments & _CHANGES if command.program == "kubectl" else command.has_flag("f", "--fail")
         is_tested = command.keyword or command.operator != ";" or any(k == "$(" for k, _ in command.blocks)
-        is_tested = is_tested or (command.end and (command.end.keyword or command.end.operator != ";"))
+        is_tested = is_tested or bool(command.end and (command.end.keyword or command.end.operator != ";"))
         if not is_tested and (verifies or matters):
             message = f"template {name} succeeds even if {command.program} fails, because its script ends with echo"
             severity: Severity = "error" if verifies else "warning"

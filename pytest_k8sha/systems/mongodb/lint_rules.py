@@ -25,15 +25,15 @@ def _lacks(container: Container) -> dict[str, str]:
 
 
 def _data_directory(container: Container) -> str | None:
-    if found := setting(container, "dbpath"):
-        return found.value
+    if option := setting(container, "dbpath"):
+        return option.value
     return None if setting(container, "config", "f") else "/data/db"
 
 
 @lint_rule(MEMBERS, images=["mongo"])
 def _key_file(server: Container) -> Iterator[Finding]:
     """The files of a Secret belong to root, and the entrypoint runs the server as another user."""
-    path = found.value if server_of(server) and (found := setting(server, "keyFile")) else ""
+    path = option.value if server_of(server) and (option := setting(server, "keyFile")) else ""
     mount = server.mount_of(path) if path else None
     source = (mount.volume.get("secret") or mount.volume.get("configMap")) if mount else None
     if mount is None or not source or any("mode" in item for item in source.get("items") or []):

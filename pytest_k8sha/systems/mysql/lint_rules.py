@@ -27,8 +27,8 @@ def _data_directory(server: Container) -> str | None:
     has_unseen_options = any(mount.path.startswith("/etc/my") for mount in server.unseen_mounts)
     if has_unseen_options or server.pod.text.count("datadir") > 1:
         return None
-    found = setting(server, "datadir", files=[file for file in server.files if file.path.startswith("/etc/my")])
-    return found.value if found else None if "datadir" in server.pod.text else "/var/lib/mysql"
+    option = setting(server, "datadir", files=[file for file in server.files if file.path.startswith("/etc/my")])
+    return option.value if option else None if "datadir" in server.pod.text else "/var/lib/mysql"
 
 
 def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:

@@ -25,8 +25,8 @@ HOME = "/var/lib/postgresql"
 def _data_directory(server: Container) -> str | None:
     if setting(server, "config_file") and server.unseen_mounts:
         return None
-    if found := setting(server, "data_directory") or setting(server, "D"):
-        return found.value
+    if option := setting(server, "data_directory") or setting(server, "D"):
+        return option.value
     if re.search(r"data.directory| -D", server.text):
         return None
     major = server.version[0] if server.version else NEWEST

@@ -183,8 +183,8 @@ class Analysis:
         def is_compared(label: str) -> bool:
             return (label in labels) == is_on
 
-        named = frozenset(labels if is_on else ()) - {"__name__"}
-        self._check_partners(str(node.op), left.expecting(named), right.expecting(named), is_compared)
+        on_labels = frozenset(labels if is_on else ()) - {"__name__"}
+        self._check_partners(str(node.op), left.expecting(on_labels), right.expecting(on_labels), is_compared)
         many_side, one_side = (
             (right, left) if modifier and modifier.card == ast.VectorMatchCardinality.OneToMany else (left, right)
         )

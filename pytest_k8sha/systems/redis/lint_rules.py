@@ -17,8 +17,8 @@ REDIS, VALKEY = ("redis-server", "redis-cli"), ("valkey-server", "valkey-cli")
 
 def _data_directory(container: Container) -> str | None:
     """The server saves to its working directory, unless an option or a configuration file names another."""
-    if (found := setting(container, "dir")) and not setting(container, "include", "sentinel"):
-        return found.value
+    if (option := setting(container, "dir")) and not setting(container, "include", "sentinel"):
+        return option.value
     is_default = not re.search(r"\bdir\b|\.conf|sentinel", container.text) and not container.unseen_mounts
     return container.spec.get("workingDir", "/data") if is_default else None
 

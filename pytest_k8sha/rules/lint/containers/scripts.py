@@ -93,8 +93,8 @@ def missing_programs(container: Container) -> Iterator[Finding]:
 
 def _runs_file(script: Script) -> bool:
     """Whether a script runs another that the linter does not have."""
-    seen = {command.shell for command in script.commands}
-    programs = (c.program for c in script.commands if "entrypoint" not in c.program and c not in seen)
+    shells = {command.shell for command in script.commands}
+    programs = (c.program for c in script.commands if "entrypoint" not in c.program and c not in shells)
     return any(program.endswith(".sh") or program in SHELLS for program in programs)
 
 

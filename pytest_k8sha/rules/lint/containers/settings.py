@@ -40,14 +40,16 @@ def flags(container: Container) -> Iterator[Setting]:
 def setting(container: Container, *names: str, variable: str = "", files: Iterable[File] = ()) -> Setting | None:
     """Returns the setting that takes effect: a flag overrides a file, and a file overrides ``variable``. The files are
     ``files`` and those that the command line names. In ``names``, case and ``_`` against ``-`` do not matter."""
-    found = [Setting(variable, value, container.location / "env")] if (value := container.value(variable)) else []
-    named = (file for file in container.files if any(file.path in argument for argument, _ in container.command_line))
-    for file in (*files, *named):
+    settings = [Setting(variable, value, container.location / "env")] if (value := container.value(variable)) else []
+    named_files = (
+        file for file in container.files if any(file.path in argument for argument, _ in container.command_line)
+    )
+    for file in (*files, *named_files):
         lines = ((number, _LINE.match(line)) for number, line in enumerate(file.code.split("\n")))
-        found += [Setting(match[1], match[2].strip(), file.location.at_line(n)) for n, match in lines if match]
-    wanted = {_key(name) for name in names}
-    found = [item for item in (*found, *flags(container)) if item.name == variable or _key(item.name) in wanted]
-    return found[-1] if found else None
+        settings += [Setting(match[1], match[2].strip(), file.location.at_line(n)) for n, match in lines if match]
+    keys = {_key(name) for name in names}
+    settings = [item for item in (*settings, *flags(container)) if item.name == variable or _key(item.name) in keys]
+    return settings[-1] if settings else None
 
 
 def _key(name: str) -> str:

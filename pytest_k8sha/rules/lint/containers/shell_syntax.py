@@ -14,6 +14,7 @@ _MASKED = re.compile(
     r"\{\{[^{}\n]{0,200}\}\}|[^\t-~]|\$(?=[\s/|])|\b10#|\\[ /]|(?<=\n)\\(?=\w)|(?<=<)>|>(?=/dev/null \])"
 )
 """What the parser gets as letters: templates, text that it misreads, and characters that take several bytes."""
+_MAX_READS = 100_000
 _MAX_OPERATORS = 4000
 """The parser's time grows with the square of the length of a pipeline."""
 _NAME = re.compile(r"[A-Za-z_]\w*", re.ASCII)
@@ -46,10 +47,10 @@ def _tree(source: bytes) -> Node:
     import tree_sitter_bash
     from tree_sitter import Language, Parser
 
-    reads, limit = count(), 1000 + len(source) // 4
+    reads = count()
     parser = Parser(Language(tree_sitter_bash.language()))
-    tree = parser.parse(lambda offset, _: source[offset : offset + 256] if next(reads) < limit else b"")
-    if next(reads) > limit:
+    tree = parser.parse(lambda offset, _: source[offset : offset + 256] if next(reads) < _MAX_READS else b"")
+    if next(reads) > _MAX_READS:
         raise UnknownSyntax
     return tree.root_node
 

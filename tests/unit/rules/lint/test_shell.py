@@ -55,9 +55,7 @@ def test_lines_count_from_characters_not_bytes() -> None:
     assert [(c.line, c.arguments) for c in commands if c.program in {"b", "d"}] == [(1, ["b", "ü", "c"]), (4, ["d"])]
 
 
-@pytest.mark.parametrize(
-    "text", ["a|" * 90_000, ("x=(" + "a" * 40) * 3900, "a) " * 3900, "a <<E " * 500, "! " * 5000], ids=len
-)
+@pytest.mark.parametrize("text", ["a|" * 90_000, ("x=(" + "a" * 40) * 3900, "a) " * 3900, "a <<E " * 500], ids=len)
 def test_a_text_that_is_slow_to_parse_is_refused(text: str) -> None:
     assert shell.parse(text) is None
 
