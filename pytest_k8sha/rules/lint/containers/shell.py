@@ -147,13 +147,13 @@ def parse(text: str, environment: tuple[tuple[str, str], ...] = ()) -> tuple[Com
     """Returns the commands of a script in the order of their start; None if its syntax is not understood,
     or if it is too large. ``environment`` has the names and values of the variables that are known."""
     try:
-        return tuple(_Reader(text, environment).read(_Place()))
+        return tuple(_Reader(text, environment).read(_Context()))
     except (UnknownSyntax, RecursionError):
         return None
 
 
 @dataclass(frozen=True)
-class _Place:
+class _Context:
     """What the commands at one place of a script have in common."""
 
     blocks: tuple[Block, ...] = ()
@@ -175,22 +175,22 @@ class _Reader:
         self.last: Command | None = None
         self.mentions = Counter(_BARE_NAME.findall(text))
         self.environment = [(name, value) for name, value in environment if not self.mentions[name]]
-        self.values = {name: (value, _Place().blocks) for name, value in self.environment if _is_literal(value)}
+        self.values = {name: (value, _Context().blocks) for name, value in self.environment if _is_literal(value)}
         calls = Counter(self.source(node) for node in nodes if node.type == "command_name")
         functions = [(self.source(n.named_children[0]), n) for n in nodes if n.type == "function_definition"]
         definitions = Counter(name for name, _ in functions)
         self.inlined = {name: node for name, node in functions if calls[name] == definitions[name] == 1}
 
-    def read(self, place: _Place) -> list[Command]:
-        self.statements(self.root.children, place)
+    def read(self, context: _Context) -> list[Command]:
+        self.statements(self.root.children, context)
         return self.commands
 
     def source(self, node: Node) -> str:
         return self.text[node.start_byte : node.end_byte]
 
-    def statements(self, nodes: Sequence[Node], place: _Place) -> None:
+    def statements(self, nodes: Sequence[Node], context: _Context) -> None:
         """Reads the nodes from left to right, because the grammar groups lists and redirections unlike a shell."""
-        inner, pending = place, list(reversed(nodes))
+        inner, pending = context, list(reversed(nodes))
         while pending:
             node = pending.pop()
             if node.type in _SEQUENCES:
@@ -200,38 +200,40 @@ class _Reader:
             elif node.type in {"|", "|&", "&&", "||", "&"} and self.last:
                 self.last.operator = node.type.replace("|&", "|")
             elif node.type in {"if", "elif", "while", "until"}:
-                inner = replace(place, keyword=node.type)
+                inner = replace(context, keyword=node.type)
             elif node.type in {"then", "else", "do"}:
-                inner = _inside(replace(place, keyword=""), node.type, node)
+                inner = _inside(replace(context, keyword=""), node.type, node)
             elif node.type.endswith("_redirect"):
                 self.redirect(node, self.last or self.add(node, inner), inner)
             else:
                 self.statement(node, inner)
 
-    def statement(self, node: Node, place: _Place) -> None:
+    def statement(self, node: Node, context: _Context) -> None:
         if node.type in _SIMPLE or node.type == "variable_assignment":
-            self.simple(node, place)
+            self.simple(node, context)
         elif node.type == "negated_command":
-            self.statements(node.children, replace(place, is_negated=not place.is_negated))
+            self.statements(node.children, replace(context, is_negated=not context.is_negated))
         elif node.type == "case_item":
-            self.statements(node.children, _inside(place, "case", node))
+            self.statements(node.children, _inside(context, "case", node))
         elif node.type == "function_definition":
             if self.source(node.named_children[0]) not in self.inlined:
-                self.compound(node, node.children, _inside(place, "function", node), place)
+                self.compound(node, node.children, _inside(context, "function", node), context)
         elif node.type in _COMPOUND:
-            self.compound(node, node.children, place, place)
+            self.compound(node, node.children, context, context)
         elif node.type in {"subshell", "compound_statement"}:
             body = [child for child in node.named_children if child.type != "comment"]
             if node.children[0].type == "((":
-                self.word(node, self.add(node, place).input_variables, place)
+                self.token(node, self.add(node, context).input_variables, context)
             elif len(body) == 1 and not shell_syntax.has_list(body[0]):  # the brackets change nothing
-                self.statements(node.children, place)
+                self.statements(node.children, context)
             else:
-                self.compound(node, node.children, _group(place, self.last.operator if self.last else "", node), place)
+                self.compound(
+                    node, node.children, _group(context, self.last.operator if self.last else "", node), context
+                )
         elif node.is_named:  # such as the subject of case
-            self.word(node, [], place)
+            self.token(node, [], context)
 
-    def compound(self, node: Node, children: Sequence[Node], inner: _Place, outer: _Place) -> None:
+    def compound(self, node: Node, children: Sequence[Node], inner: _Context, outer: _Context) -> None:
         end = Command()
         if node.type.endswith("for_statement"):
             head, children = self.add(node, outer), children[-1:]
@@ -239,39 +241,39 @@ class _Reader:
         self.statements(children, replace(inner, end=end))
         self.add(node.children[-1], outer, end)
 
-    def add(self, node: Node, place: _Place, command: Command | None = None) -> Command:
+    def add(self, node: Node, context: _Context, command: Command | None = None) -> Command:
         if len(self.commands) > MAX_COMMANDS or self.length < 0:
             raise UnknownSyntax
         command = command or Command()
-        command.line, command.blocks = place.first_line + node.start_point[0], place.blocks
-        command.keyword, command.is_negated = place.keyword, place.is_negated
-        command.end, command.shell = place.end, place.shell
+        command.line, command.blocks = context.first_line + node.start_point[0], context.blocks
+        command.keyword, command.is_negated = context.keyword, context.is_negated
+        command.end, command.shell = context.end, context.shell
         if self.last:
             self.last.next, command.before = command, self.last.operator
         self.commands.append(command)
         self.last = command
         return command
 
-    def simple(self, node: Node, place: _Place) -> None:
+    def simple(self, node: Node, context: _Context) -> None:
         if node.type == "command" and (
             function := self.inlined.get(self.source(node.child_by_field_name("name") or node))
         ):
-            self.statements(function.named_children[1:], place)
-            self.arguments(node.children, self.last or Command(), place)
+            self.statements(function.named_children[1:], context)
+            self.arguments(node.children, self.last or Command(), context)
             return
-        command = self.add(node, place)
-        parts = [node] if node.type == "variable_assignment" else shell_syntax.words(node)
+        command = self.add(node, context)
+        parts = [node] if node.type == "variable_assignment" else shell_syntax.tokens(node)
         while parts and parts[0].type == "variable_assignment":
-            name, _, value = self.word(parts.pop(0), command.variables, place).partition("=")
+            name, _, value = self.token(parts.pop(0), command.variables, context).partition("=")
             command.assignments[re.split(r"[+\[]", name)[0]] = value
-        command.arguments = self.arguments(parts, command, place)
+        command.arguments = self.arguments(parts, command, context)
         if parts and self.source(parts[0]) in _RESERVED:
             raise UnknownSyntax
         if command.before not in {"&&", "||"}:
             self.remember(command)
         if parts and parts[-1].type == "subshell":  # time ( … )
-            self.statement(parts[-1], place)
-        self.inner_script(command, node, place)
+            self.statement(parts[-1], context)
+        self.inner_script(command, node, context)
 
     def remember(self, command: Command) -> None:
         """A variable keeps its value within its block if nothing else names it, as ``read`` or ``for`` would."""
@@ -280,15 +282,17 @@ class _Reader:
             pairs = [argument.partition("=")[::2] for argument in command.arguments[1:]]
         self.values |= {name: (v, command.blocks) for name, v in pairs if self.mentions[name] == 1 and _is_literal(v)}
 
-    def inner_script(self, command: Command, node: Node, place: _Place) -> None:
+    def inner_script(self, command: Command, node: Node, context: _Context) -> None:
         argv = unwrap(command.arguments)
         options, has_script = shell_options(argv)
         reads_input = command.input and len(argv) == len(options) + 1
         if not argv or argv[0].rpartition("/")[2] not in SHELLS or not (has_script or reads_input):
             return
         end, text = Command(), argv[len(options) + 1] if has_script else command.input
-        line = place.first_line + node.end_point[0] - text.count("\n")
-        inner = replace(_group(place, command.before, node), end=end, shell=command, first_line=max(line, command.line))
+        line = context.first_line + node.end_point[0] - text.count("\n")
+        inner = replace(
+            _group(context, command.before, node), end=end, shell=command, first_line=max(line, command.line)
+        )
         try:
             reader = _Reader(text, self.environment, self.length)
             self.commands += reader.read(inner)
@@ -296,46 +300,48 @@ class _Reader:
             self.length -= len(text)
             return
         self.length = reader.length
-        self.add(node, place, end)
+        self.add(node, context, end)
 
-    def redirect(self, node: Node, command: Command, place: _Place) -> None:
+    def redirect(self, node: Node, command: Command, context: _Context) -> None:
         """The grammar puts the rest of a here-document's line inside its node."""
         operator = next(child.type for child in node.children if not child.is_named)
         parts = [child for child in node.named_children if child.type != "file_descriptor"]
         if node.type == "heredoc_redirect":
-            command.arguments += self.arguments(node.children_by_field_name("argument"), command, place)
-            self.statements([child for child in node.children if not child.type.startswith("heredoc_")], place)
+            command.arguments += self.arguments(node.children_by_field_name("argument"), command, context)
+            self.statements([child for child in node.children if not child.type.startswith("heredoc_")], context)
             for body in (part for part in parts if part.type == "heredoc_body"):
-                command.input = self.word(body, command.input_variables, place)
+                command.input = self.token(body, command.input_variables, context)
                 if re.fullmatch(r"\w+", self.source(parts[0])):  # the grammar misses a variable after an indentation
                     command.input_variables += re.findall(r"(?m)^ *\$\{?([A-Za-z_]\w*+)(?![:=?+-])", self.source(body))
             if command is self.last and command.input:
-                self.inner_script(command, node, place)
+                self.inner_script(command, node, context)
             return
-        target = self.word(parts[0], command.input_variables, place) if parts else ""
+        target = self.token(parts[0], command.input_variables, context) if parts else ""
         if operator == "<<<":
             command.input = target
         elif operator in {">", ">>", ">|", "&>", "&>>"} and re.match(r"1?\D", self.source(node)):
             command.output = target
-        command.arguments += self.arguments(parts[1:], command, place)
+        command.arguments += self.arguments(parts[1:], command, context)
 
-    def arguments(self, nodes: Iterable[Node], command: Command, place: _Place) -> list[str]:
+    def arguments(self, nodes: Iterable[Node], command: Command, context: _Context) -> list[str]:
         arguments: list[str] = []
         for node in nodes:
             if node.type.endswith("_redirect"):
-                self.redirect(node, command, place)
+                self.redirect(node, command, context)
             elif node.type not in {"comment", "subshell"}:
-                text, source = self.word(node, command.variables, place), self.source(node)
+                text, source = self.token(node, command.variables, context), self.source(node)
                 arguments += text.split() if _VARIABLE.fullmatch(source) else [text]
                 command.escaped += [text] if source.lstrip('"').startswith("\\$") else []
         return arguments
 
-    def word(self, node: Node, variables: list[str], place: _Place) -> str:
+    def token(self, node: Node, variables: list[str], context: _Context) -> str:
         """Returns a word without its quotes, and adds the variables that it expands to ``variables``."""
         text = self.source(node)
         if node.type in {"command_substitution", "process_substitution"}:
             last, self.last = self.last, None
-            self.statements(node.children, replace(_inside(place, "$(", node), keyword="", is_negated=False, end=None))
+            self.statements(
+                node.children, replace(_inside(context, "$(", node), keyword="", is_negated=False, end=None)
+            )
             self.last = last
             return text
         if node.type.endswith("expansion"):
@@ -343,9 +349,9 @@ class _Reader:
                 variables.append(name := match[1] or match[2])
                 value, blocks = self.values.get(name, (match[0], ()))
                 self.length -= len(value) - len(match[0])
-                return text.replace(match[0], value) if place.blocks[: len(blocks)] == blocks else text
+                return text.replace(match[0], value) if context.blocks[: len(blocks)] == blocks else text
             for child in node.named_children:
-                self.word(child, [], place)
+                self.token(child, [], context)
             return text
         if node.type in {"raw_string", "ansi_c_string"}:
             return text[text.index("'") + 1 : -1]
@@ -354,19 +360,19 @@ class _Reader:
             if child.type not in {"string_content", "heredoc_content"}:
                 parts.append(_unescape(self.text[position : child.start_byte], node))
                 is_quote, position = child.type == '"', child.end_byte
-                parts.append(self.source(child)[:-1] if is_quote else self.word(child, variables, place))
+                parts.append(self.source(child)[:-1] if is_quote else self.token(child, variables, context))
         return "".join([*parts, _unescape(self.text[position : node.end_byte], node)])
 
 
-def _inside(place: _Place, keyword: str, node: Node) -> _Place:
-    if len(place.blocks) > MAX_DEPTH:
+def _inside(context: _Context, keyword: str, node: Node) -> _Context:
+    if len(context.blocks) > MAX_DEPTH:
         raise UnknownSyntax
-    return replace(place, blocks=(*place.blocks, (keyword, node.start_byte)))
+    return replace(context, blocks=(*context.blocks, (keyword, node.start_byte)))
 
 
-def _group(place: _Place, before: str, node: Node) -> _Place:
+def _group(context: _Context, before: str, node: Node) -> _Context:
     """A group after ``&&`` or ``||`` is a branch."""
-    return _inside(place, before if before in {"&&", "||"} else "{", node)
+    return _inside(context, before if before in {"&&", "||"} else "{", node)
 
 
 def _unescape(text: str, node: Node) -> str:

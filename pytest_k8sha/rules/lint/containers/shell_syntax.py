@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from tree_sitter import Node
 
 _MASKED = re.compile(
-    r"\{\{[^{}\n]{0,200}\}\}|[^\t-~]|\$(?=[\s/|])|\b10#|\\[ /]|(?<=\n)\\(?=\w)|(?<=<)>|>(?=/dev/null \])"
+    r"\{\{[^{}\n]{0,200}\}\}|[^\t-~]|\$(?=[\s/|])|\b10#|\\[ /]|(?<=\n)\\(?=\w)|(?<=<)>| 2?>(?=/dev/null \])"
 )
 """What the parser gets as letters: templates, text that it misreads, and characters that take several bytes."""
 _MAX_READS = 100_000
@@ -67,10 +67,10 @@ def _corrections(node: Node, text: str) -> Iterator[tuple[int, str]]:
                 yield left.end_byte, ";"
 
 
-def words(node: Node) -> list[Node]:
+def tokens(node: Node) -> list[Node]:
     """Returns the words of a command. The grammar makes a tree of those of a test."""
     is_tree = {"binary_expression", "unary_expression", "parenthesized_expression"}
-    return [word for child in node.children for word in (words(child) if child.type in is_tree else [child])]
+    return [token for child in node.children for token in (tokens(child) if child.type in is_tree else [child])]
 
 
 def has_list(node: Node) -> bool:
