@@ -243,6 +243,7 @@ NAMES = {
     "rules.lint.text_files": {"TextMistake": "_compat.lint:TextMistake"},
     "systems.vcluster.values": {"ValueMistake": "_compat.lint:ValueMistake"},
     "rules.lint.objects": {
+        "SPECIFIED": "rules.lint.kinds:SPECIFIED",
         "PAGE": "rules.lint.engine.finding:LINT_DOCUMENT",
         "RULES": "_compat.lint_tables:OBJECT_RULES",
         "GROUPS": "rules.lint.api_versions:GROUPS",

@@ -34,6 +34,13 @@ def _holds(rule: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
     return False
 
 
+def required_labels(selector: Mapping[str, Any] | None) -> dict[str, str]:
+    """The labels for which a LabelSelector allows only one value, in ``matchLabels`` or with the operator ``In``."""
+    rules = [rule for rule in (selector or {}).get("matchExpressions") or [] if rule.get("operator") == "In"]
+    single = {rule["key"]: rule["values"][0] for rule in rules if len(rule.get("values") or ()) == 1}
+    return {**((selector or {}).get("matchLabels") or {}), **single}
+
+
 def covers(selector: Mapping[str, str] | None, labels: Mapping[str, str]) -> bool:
     """Whether a Service's selector matches. An empty one selects nothing, since its endpoints are managed manually."""
     return bool(selector) and all(labels.get(key) == value for key, value in (selector or {}).items())

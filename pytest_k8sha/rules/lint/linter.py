@@ -112,7 +112,7 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     findings += [fixes.without_untested_edits(finding) for document in documents for finding in document.findings]
     result.skipped += [entry for document in documents for entry in document.skipped]
     manifests = [manifest for document in documents for manifest in document.manifests]
-    broken = {finding.path for finding in findings if finding.rule in {objects.UNREADABLE, objects.REFUSED}}
+    broken = {finding.path for finding in findings if finding.rule is objects.UNREADABLE}
     broken |= {text.path for text, document in zip(manifest_texts, documents, strict=True) if not document.complete}
     result.objects = len(manifests) + result.judged
     by_kind: dict[tuple[str, str], list[Object]] = {}

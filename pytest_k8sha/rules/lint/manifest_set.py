@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.rules.lint import kinds
 from pytest_k8sha.rules.lint.custom_resources import MANIFEST_AUTOSCALERS, PASSIVE_RESOURCES, ManifestAutoscaler
 from pytest_k8sha.rules.lint.engine import structure
@@ -15,6 +16,7 @@ from pytest_k8sha.rules.lint.engine.finding import Report
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.workloads.custom_kinds import WORKLOAD_KINDS, WorkloadKind, by_group_and_kind, controller_labels
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.objects import annotations_of
 from pytest_k8sha.rules.workloads.workload import KINDS, has_template
 
 if TYPE_CHECKING:
@@ -103,6 +105,18 @@ class ManifestSet:
         inventory.objects = lambda group, kind: by_kind.get((group, kind), [])
         inventory.pods = pods  # this assignment makes the inventory rebuild its indexes
 
+    @cached_property
+    def other_pods(self) -> Inventory:
+        """The Pods, Jobs and CronJobs as workloads, for the rules about containers. Helm's hooks are left out."""
+        workloads = []
+        for manifest in self.of_kind("Pod", "Job", "CronJob"):
+            obj = manifest.data
+            template = obj if manifest.kind == "Pod" else _template(obj)
+            is_hook = "helm.sh/hook" in annotations_of(obj)
+            if not _is_custom(manifest) and template and not is_hook:
+                workloads.append(Workload({**obj, "spec": {"template": template}}))
+        return Inventory(workloads=workloads, services=self.inventory.services, limits=self.inventory.limits)
+
     def of_kind(self, *kinds: str) -> list[Manifest]:
         return [manifest for manifest in self.manifests if manifest.kind in kinds]
 
@@ -115,9 +129,7 @@ class ManifestSet:
         """Returns the selector labels that no template has, but that pods may get at run time: from their controller,
         from a program that may patch pods (as a database labels its leader), or from one that creates its own pods.
         Empty if such labels are not why the selector matches nothing."""
-        match_labels = (
-            selector.get("matchLabels") or {} if {"matchLabels", "matchExpressions"} & {*selector} else selector
-        )
+        match_labels = required_labels(selector) if {"matchLabels", "matchExpressions"} & {*selector} else selector
         indexes = self.inventory.indexes
         label_indexes = indexes.template_labels(namespace), indexes.pod_labels(namespace)
         later = [key for key in match_labels if not any(index.has_key(key) for index in label_indexes)]

@@ -10,9 +10,18 @@ from difflib import get_close_matches
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.lint import api_versions, kinds, resource_fields, secret_values, skipped, unrendered
+from pytest_k8sha.rules.lint import (
+    api_versions,
+    constraints,
+    kinds,
+    resource_fields,
+    secret_values,
+    skipped,
+    unrendered,
+)
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.documents import TWICE, objects
@@ -37,7 +46,7 @@ REFUSED = Rule(
     "LNT-002",
     "error",
     "An object that the API server rejects",
-    "A required field is missing, or a value has the wrong type.",
+    "A field is missing, has an invalid value, or contradicts another, so the object or its pods cannot be created.",
     "correct the field",
     fix="adds or removes the quotes around a number, and puts a single word in a list",
 )
@@ -55,12 +64,6 @@ REMOVED = Rule(
     "The version was removed, or the apiVersion or kind is misspelt. The API server has no match for the kind.",
     "write the apiVersion and kind that are served",
 )
-
-SPECIFIED = {
-    **dict.fromkeys(["Deployment", "StatefulSet", "DaemonSet"], ("spec", "spec.template.spec")),
-    **dict.fromkeys(["Pod", "Service", "PodDisruptionBudget", "HorizontalPodAutoscaler", "Ingress"], ("spec",)),
-}
-"""The fields that the API server requires, in addition to those that the client marks as required."""
 
 CONFIGURATION_GROUPS = ("kubeadm.k8s.io/", "kubelet.config.k8s.io/", "kubeproxy.config.k8s.io/")
 """The groups of the files that configure Kubernetes itself. They have a kind, but no metadata."""
@@ -155,7 +158,7 @@ class Document:
 _QUOTED_VALUE = re.compile(r'(?m)^[ -]*[\w./-]+: ".*"\r?$')
 
 
-@lint_rule(UNREADABLE, REFUSED, UNKNOWN, REMOVED, files="every manifest")
+@lint_rule(UNREADABLE, REFUSED, UNKNOWN, REMOVED, constraints.WARNED, files="every manifest")
 def read(text: Text) -> Document:
     """Reads the objects of a text. A file that was found in a folder and has no manifest belongs to another program."""
     result = Document()
@@ -252,6 +255,7 @@ def _read_object(result: Document, path: str, root: tree.Node, source: str, *, s
         return
     if not _is_object(report, root):
         result.findings += report.findings
+        result.complete = False
         for nested in _nested_objects(root):
             _read_object(result, path, nested, source, shared=True)
         return
@@ -276,16 +280,28 @@ def _read_object(result: Document, path: str, root: tree.Node, source: str, *, s
     findings = secret_values.not_encoded(path, root, REFUSED) if (version, kind) == ("v1", "Secret") else []
     if shape is not None:
         report.findings += _check_fields(manifest, shape)
+        if not any(finding.rule is REFUSED for finding in report.findings):
+            violated = constraints.findings(path, root, shape, REFUSED)  # the other rules can still check the object
+            findings += map(secret_values.without_key, violated) if kind == "Secret" else violated
     elif "." in manifest.group and not problem:
         findings = _check_custom_resource(manifest)
     ref = manifest.ref if root.text("metadata", "name") or root.text("metadata", "generateName") else None
     result.findings += [replace(finding, object=ref) for finding in (*findings, *report.findings)]
     refused = [finding.field for finding in report.findings if finding.rule is REFUSED]
-    if kind == "ConfigMap" and refused and all(name.startswith("data.") for name in refused):
+    if kind == "PodDisruptionBudget":
+        data.setdefault("spec", {})
+    elif kind == "ResourceQuota":  # the rules about quotas cannot evaluate an invalid scope
+        refused += [finding.field for finding in findings]
+    elif refused == ["spec"] and root.get("spec", "template", "spec") and not root.get("spec", "selector"):
+        labels = labels_of(data["spec"]["template"]) or {"app": manifest.name}  # what the missing selector would have
+        data["spec"]["template"].setdefault("metadata", {})["labels"] = labels
+        data["spec"]["selector"], refused = {"matchLabels": labels}, []
+    elif kind == "ConfigMap" and refused and all(name.startswith("data.") for name in refused):
         entries = manifest.node("data")[0].entries  # the program's settings can still be checked
         data["data"], refused = {key: node.text() or node.raw for key, node in entries.items()}, []
     if (problem and shape is None) or refused:
         result.skipped.append(manifest.as_skipped(skipped.INVALID))
+        result.complete &= not refused
     else:
         result.manifests.append(manifest)
 
@@ -358,7 +374,7 @@ def _check_fields(manifest: Manifest, shape: Shape) -> list[LintFinding]:
     findings = [_translated(finding, manifest) for finding in report.findings if finding.rule is not structure.EMPTY]
     if findings and manifest.kind == "Secret":
         findings = secret_values.without_values(findings, manifest.root)
-    absent = next((path for path in SPECIFIED.get(manifest.kind, ()) if not manifest.node(path)[1]), "")
+    absent = next((path for path in kinds.SPECIFIED.get(manifest.kind, ()) if not manifest.node(path)[1]), "")
     if absent and not any(finding.rule is REFUSED for finding in findings):
         report.add(REFUSED, manifest.node(absent)[0], f"{absent} is missing", remedy=f"write {absent}")
         findings.append(report.findings[-1])

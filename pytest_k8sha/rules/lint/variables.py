@@ -16,6 +16,9 @@ _WITH_DEFAULT = re.compile(r"(?<!\$)\$\{\w+(?::=|:-|=)([^{}$]*)\}")
 _PARTS = re.compile(r"\$(\{)?(\w{1,80})(?:(:=|:-|=)([^{}$]*))?")
 _VARIABLE = re.compile(r"\$[{\w]")
 
+PLACEHOLDER = re.compile(r"\$|\{\{|<path:|^ref\+|RELEASE-NAME|__[A-Z]\w*__|#\{")
+"""Matches a string that a tool replaces before the object is applied."""
+
 
 @dataclass
 class Variables:

@@ -24,6 +24,7 @@ from pytest_k8sha.rules.workloads.container_fields import (
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
+from pytest_k8sha.rules.workloads.manifests import for_all_pods
 from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.results import code_of
 
@@ -102,7 +103,7 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
     remedy="Add the probes to the container that serves requests, not to its sidecar. A container that starts slowly "
     "needs a startupProbe first, or the liveness probe restarts it in a loop.",
     controls=REDUNDANCY,
-    on_manifests=lambda manifests: probes(manifests.inventory),
+    on_manifests=lambda manifests: for_all_pods(manifests, probes, {"Pod"}),
     causes=[Cause("missing-probes", "maintenance", "{object} {lacks|lack} a readiness, liveness or startup probe")],
     on_copy="configuration",
 )
@@ -160,7 +161,7 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
     why="When both probes check the same thing, one slow dependency restarts all replicas at once.",
     remedy="Let the liveness probe check the process alone, or let it fail later than the readiness probe.",
     controls=REDUNDANCY,
-    on_manifests=lambda manifests: distinct_probes(manifests.inventory),
+    on_manifests=lambda manifests: for_all_pods(manifests, distinct_probes, {"Pod"}),
     causes=[Cause("liveness-restarts-busy-pods")],
     on_copy="configuration",
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity
@@ -19,6 +20,7 @@ from pytest_k8sha.rules.workloads.container_fields import (
 from pytest_k8sha.rules.workloads.container_probes import distinct_probes, probes
 from pytest_k8sha.rules.workloads.container_shutdown import pre_stop_seconds, shutdown
 from pytest_k8sha.rules.workloads.controls import CAPACITY, REDUNDANCY
+from pytest_k8sha.rules.workloads.manifests import for_all_pods
 from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
@@ -82,7 +84,7 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
     remedy="Set the requests to the measured usage, and a memory limit well above the peak: a container that reaches "
     "it is OOM-killed.",
     controls=CAPACITY,
-    on_manifests=lambda manifests: resources(manifests.inventory),
+    on_manifests=lambda manifests: for_all_pods(manifests, resources),
     causes=[Cause("missing-resources", "hygiene", "{object} {lacks|lack} resource requests or a memory limit")],
     on_copy="configuration",
 )
@@ -138,7 +140,7 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
     "changes nothing.",
     remedy="Pin the image to a version tag or, preferably, a digest.",
     controls=REDUNDANCY,
-    on_manifests=lambda manifests: images(manifests.inventory, may_have_variables=True),
+    on_manifests=lambda manifests: for_all_pods(manifests, partial(images, may_have_variables=True)),
     causes=[Cause("unpinned-image", "maintenance", "{object} can get a different image at each restart")],
     on_copy="configuration",
 )

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.finding import Finding, Location
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
+
+_TEMPLATES = {"Pod": "", "Job": "spec.template.", "CronJob": "spec.jobTemplate.spec.template."}
 
 
 class Manifests(Protocol):
@@ -18,6 +21,10 @@ class Manifests(Protocol):
     complete: bool
     """False if an object could not be read."""
 
+    @property
+    def other_pods(self) -> Inventory:
+        """The Pods, Jobs and CronJobs, each as a workload with a ``spec.template``."""
+
     def shows_pods(self, namespace: str) -> bool:
         """Whether the manifests seem to have all pods of a namespace."""
 
@@ -26,6 +33,19 @@ class Manifests(Protocol):
 
     def later_labels(self, namespace: str, selector: Mapping[str, Any]) -> list[str]:
         """Returns the labels of a selector that pods may get only while they run."""
+
+
+def for_all_pods(
+    manifests: Manifests, rule: Callable[[Inventory], Iterable[Finding]], kinds: Container[str] = _TEMPLATES
+) -> Iterator[Finding]:
+    """Applies a rule about containers to the workloads, and to ``kinds``. On a cluster, these kinds are mostly
+    generated or short-lived, and are skipped."""
+    yield from rule(manifests.inventory)
+    for result in rule(manifests.other_pods):
+        if result.object and result.object.kind in kinds:
+            texts = result.location.field, result.remedy
+            field, remedy = (text.replace("spec.template.", _TEMPLATES[result.object.kind]) for text in texts)
+            yield replace(result, location=Location(field), remedy=remedy)
 
 
 def unknown_services(subject: object, namespace: str) -> Finding:

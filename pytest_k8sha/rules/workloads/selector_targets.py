@@ -10,7 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.label_index import LabelIndex
-from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.clusters.kube.selectors import required_labels, text
 from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, operators, remedies
@@ -149,7 +149,7 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
         if namespace not in namespaces:
             namespaces[namespace] = _Targets(inventory, namespace)
         targets, full = namespaces[namespace], {"matchLabels": selector} if is_service else selector
-        plain = (full or {}).get("matchLabels") or {}
+        plain = required_labels(full)
         if next(targets.specs.select(full), None):
             passed = Finding.passed(obj, f"selects {text(selector)}")
             if is_service:
@@ -160,7 +160,7 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
         elif reason := targets.expected_empty(obj, plain):
             yield Finding.skipped(obj, reason)
         else:
-            field = "spec.selector" if is_service else "spec.selector.matchLabels"
+            field = "spec.selector.matchLabels" if "matchLabels" in (selector or {}) else "spec.selector"
             yield _misses(obj, text(selector), targets.nearest(plain), field, plain)
 
 

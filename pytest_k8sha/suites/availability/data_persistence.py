@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import undo
 from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.clusters.undo_names import MARK
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.model import nonce
@@ -77,7 +78,7 @@ def places(workload: Workload) -> Iterator[DataFolder]:
         folders = [((holders or [*mounted])[0], annotated)]
     else:
         folders = [(c, path) for c, mounts in mounted.items() for path, v in mounts.items() if volumes.get(v) == CLAIM]
-    labels = ",".join(f"{k}={v}" for k, v in (workload.spec["selector"].get("matchLabels") or {}).items())
+    labels = ",".join(f"{k}={v}" for k, v in required_labels(workload.spec["selector"]).items())
     for container, folder in folders:
         mounts = mounted[container]
         mount_path = max((path for path in mounts if _below(folder, path)), key=len, default=None)

@@ -24,6 +24,8 @@ class Shape:
     above: bool = False
     pattern: str = ""
     open: bool = False
+    name: str = ""
+    """The client's class, for a part of a built-in kind."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
@@ -73,7 +74,7 @@ def _all_namespaces(direction: str, at: FieldPath) -> Finding:
 
 def _name_label(peer: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     """Helm sets the label ``name`` on a namespace that it creates, so it may exist on one that is not in the files."""
-    name = value_at(peer, "namespaceSelector.matchLabels.name")
+    name = required_labels(peer.get("namespaceSelector")).get("name")
     namespaces = scope.by_name("", "Namespace")
     if not name or any(labels_of(namespace).get("name") == name for namespace in namespaces.values()):
         return
@@ -88,7 +89,7 @@ def _name_label(peer: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
 
 def _dns_peers(peers: list[Object], at: FieldPath) -> Iterator[Finding]:
     for number, peer in enumerate(peers):
-        if peer.keys() == {"podSelector"} and value_at(peer, "podSelector.matchLabels.k8s-app") in DNS_PODS:
+        if peer.keys() == {"podSelector"} and required_labels(peer["podSelector"]).get("k8s-app") in DNS_PODS:
             message = "a podSelector without a namespaceSelector selects pods of the policy's own namespace, not DNS"
             if any(other.keys() == {"namespaceSelector"} for other in peers):
                 message += "; the separate namespaceSelector allows all pods of its namespaces"

@@ -6,6 +6,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.workloads.container_probes import distinct_probes, probes
 from pytest_k8sha.rules.workloads.container_shutdown import shutdown
@@ -33,7 +34,7 @@ def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> boo
 
 def _pod_selector(inventory: Inventory, workload: Workload) -> Object | None:
     """The selector for a Service of the workload; None if its labels also match other pods."""
-    labels = workload.spec["selector"].get("matchLabels")
+    labels = required_labels(workload.spec["selector"])
     return labels if labels and disruption_budgets.selects_only(inventory, {"matchLabels": labels}, workload) else None
 
 

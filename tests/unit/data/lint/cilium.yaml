@@ -26,6 +26,9 @@ spec:
         volumeMounts:
         - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: Bidirectional}
         - {name: plugins, mountPath: /host/opt/cni/bin}
+      volumes:
+      - {name: bpf, hostPath: {path: /sys/fs/bpf}}
+      - {name: plugins, hostPath: {path: /opt/cni/bin}}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
+from kubernetes.client import models
 
 from pytest_k8sha.clusters.kube import object_types
 from pytest_k8sha.core.model import Impact
@@ -190,16 +191,11 @@ def test_what_cannot_be_applied_is_one_finding(version: str, kind: str, spec: An
     assert (finding.rule.id, advice in finding.message + finding.remedy) == (rule, True)
 
 
-def test_cached_fields_are_those_of_the_client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A damaged entry is written again, and a sound one needs no client."""
-    monkeypatch.setattr(object_types, "_cache_folder", lambda: tmp_path)
-    fields = object_types.fields.__wrapped__
-    expected = fields("V1ServicePort")
-    assert expected["port"] == object_types.Field("int", required=True)
-    next(tmp_path.iterdir()).write_text("[")
-    assert fields("V1ServicePort") == expected
-    monkeypatch.delattr(object_types, "_from_client")
-    assert fields("V1ServicePort") == expected
+def test_the_linter_knows_each_field_of_the_client() -> None:
+    """After an upgrade of the client, run ``python -m ci.object_types``."""
+    for name in ("V1PodSpec", "V1Container", "V1Volume", "V1ServiceSpec", "V1JobSpec", "V1StatefulSetSpec"):
+        assert {*getattr(models, name).attribute_map.values()} <= object_types.fields(name).keys()
+    assert object_types.fields("V1ServicePort")["port"] == object_types.Field("int", required=True)
 
 
 @pytest.mark.parametrize(

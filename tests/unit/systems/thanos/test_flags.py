@@ -75,7 +75,8 @@ def test_only_one_compactor_may_run() -> None:
 
 
 def test_a_static_endpoint_reaches_one_pod_of_a_service() -> None:
-    metadata, spec = {"name": "stores", "namespace": "monitoring"}, {"selector": {"app": "store"}}
+    metadata = {"name": "stores", "namespace": "monitoring"}
+    spec = {"selector": {"app": "store"}, "ports": [{"port": 10901}]}
     others = (
         workload(f"store {BUCKET}", replicas=2, name="store"),
         {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec},
