@@ -92,8 +92,7 @@ def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> Lo
     """
     losses: dict[str, Loss | None] = {name: getattr(member, name) for name in part.actions}
     planned = {name: loss for name, loss in losses.items() if loss is not None}
-    missing = sorted(losses.keys() - planned)
-    if missing:
+    if missing := sorted(losses.keys() - planned):
         raise NotEvaluated(
             f"the plan does not define the {missing[0]} fault for {cluster.name}",
             remedy=f"members.{cluster.name}.{missing[0]}: {{lose: …, restore: …, shows: …}}",
@@ -141,9 +140,8 @@ class SiteEngine(MembersEngine):
         observations = [super().steady(order)] if self._part.components else []
         for name, loss in self._losses.items():
             responds = _responds(loss.shows)
-            observations.append(
-                Observation(responds, f"{name} of {self._cluster.name} {'is' if responds else 'is not'} reachable")
-            )
+            description = f"{name} of {self._cluster.name} {'is' if responds else 'is not'} reachable"
+            observations.append(Observation(responds, description))
         return Observation.all_of(observations)
 
     def inject(self, plan: Pinned) -> None:
@@ -163,11 +161,8 @@ class SiteEngine(MembersEngine):
         observations = [self._is_silent(target) for target in plan.targets if target.member >= 0]
         for name, loss in self._losses.items():
             responds = _responds(loss.shows)
-            observations.append(
-                Observation(
-                    not responds, f"{name} of {self._cluster.name} {'is still' if responds else 'is not'} reachable"
-                )
-            )
+            description = f"{name} of {self._cluster.name} {'is still' if responds else 'is not'} reachable"
+            observations.append(Observation(not responds, description))
         return Observation.all_of(observations)
 
     def recover(self, plan: Pinned) -> None:

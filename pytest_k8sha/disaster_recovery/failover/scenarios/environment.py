@@ -145,9 +145,8 @@ class DrillEnvironment:
         def accept(status: Status) -> bool:
             return status.ready and (status.calm or not calm)
 
-        eventually(
-            self.mechanism.status, what="another member is ready to take over", timeout=_READY_TIMEOUT, accept=accept
-        )
+        condition = "another member is ready to take over"
+        eventually(self.mechanism.status, what=condition, timeout=_READY_TIMEOUT, accept=accept)
 
     def back(self) -> Return:
         """Fails back to the primary (see `back`)."""

@@ -48,7 +48,7 @@ class ReadTraffic(Traffic):
         self.neighbours = {}
 
     def __enter__(self) -> Self:
-        target, startup_timeout = self._target(), ledger_detection.STARTUP_TIMEOUT
+        target, timeout = self._target(), ledger_detection.STARTUP_TIMEOUT + STREAK / self.rate
         self.by_status = not (target.instance or target.parse)
         self._poll()
         self.measurement = Measurement()
@@ -57,11 +57,7 @@ class ReadTraffic(Traffic):
                 availability(target, rate=self.rate, timeout=self.timeout, journal=self.cluster.guard.journal)
             )
             try:
-                self.until(
-                    lambda: self._streak(0.0) and self.answers(),
-                    startup_timeout + STREAK / self.rate,
-                    "users are served",
-                )
+                self.until(lambda: self._streak(0.0) and self.answers(), timeout, "users are served")
             except WaitTimeout as error:
                 outage = self.probe.outage()
                 raise Inconclusive(
@@ -142,9 +138,8 @@ class ReadTraffic(Traffic):
 
     def _require_member(self, name: str | None, source: str) -> None:
         if name not in self._plan.members:
-            raise Inconclusive(
-                f"{source} names no member", value=name, allowed=self._plan.names, remedy=NAME_THE_MEMBER
-            )
+            problem = f"{source} names no member"
+            raise Inconclusive(problem, value=name, allowed=self._plan.names, remedy=NAME_THE_MEMBER)
 
     def _names_itself(self, name: str, pattern: str) -> bool:
         """Whether a member's own URL returns its name. A positive control: the name could be any word of the page."""

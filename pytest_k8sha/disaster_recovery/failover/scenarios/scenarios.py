@@ -40,11 +40,10 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
     """
     timeout = stage.plan.objectives.rto + stage.plan.service.timeout + _MARGIN
     loss_during_fault, read_back_at, experiment = None, 0.0, stage.experiment(stage.first, part)
-    with stage.served() as traffic, stage.alarm(part) as alert_watch, Watch(stage.mechanism) as watch:
+    with stage.served() as traffic, stage.alarm(part) as alerts, Watch(stage.mechanism) as watch:
         with experiment.running():
             fault = traffic.measurement.mark(experiment.fault)
-            with suppress(WaitTimeout):  # the samples show how long the outage lasted
-                traffic.until(lambda: traffic.taken_over(stage.first, fault), timeout, "another member serves users")
+            _await(traffic, lambda: traffic.taken_over(stage.first, fault), timeout, "another member serves users")
             taken_over = traffic.taken_over(stage.first, fault)
             if stage.no_ledger:
                 read_back_at = clock.now() if taken_over else 0.0
@@ -52,25 +51,19 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
                 with suppress(WaitTimeout):
                     loss_during_fault = traffic.loss(traffic.users, span(fault))
                     read_back_at = clock.now()
-            if alert_watch:
-                alert_watch.await_told(fault)
+            if alerts:
+                alerts.await_told(fault)
             # Later errors are caused by the restore, not by the fault.
             restored = traffic.measurement.mark(Fault(f"{stage.first} is given back", clock.now()))
         fault.undone = restored.end = clock.now()
         watch.end()
         failback = _fail_back(stage, traffic)
-        if alert_watch:
-            alert_watch.await_ended(restored)
+        if alerts:
+            alerts.await_ended(restored)
     # A cut network delays requests, so responses after the restore say nothing about the partition.
     cut = restored.start if part in {PATH, ANSWERS} else inf
-    details = {
-        "reports": [experiment.report],
-        "returned": failback,
-        "given": restored,
-        "away": loss_during_fault,
-        "alarm": alert_watch,
-    }
-    trial = _collect_trial(stage, traffic, part.title, cut, read=read_back_at, watch=watch, **details)
+    details = {"reports": [experiment.report], "returned": failback, "given": restored, "away": loss_during_fault}
+    trial = _collect_trial(stage, traffic, part.title, cut, read=read_back_at, watch=watch, alarm=alerts, **details)
     # Users may not notice the loss of the API servers. Every other fault must affect them, and one request that failed
     # by chance does not show that.
     serving = {a.member for a in trial.acks["users"] if trial.inject.hi < a.invoked and a.settled < restored.start}
@@ -78,9 +71,8 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
     harmless = unnoticed or trial.recovery().hi <= stage.plan.objectives.rto
     stayed = not taken_over and stage.first in serving if stage.no_ledger else serving <= {stage.first}
     if part is not SERVERS and harmless and trial.by_status and (stayed or unnoticed):
-        raise Inconclusive(
-            f"{part.title}: the responses do not show that users left {stage.first}", remedy=NAME_THE_MEMBER
-        )
+        problem = f"{part.title}: the responses do not show that users left {stage.first}"
+        raise Inconclusive(problem, remedy=NAME_THE_MEMBER)
     if part is not SERVERS and stayed and harmless:
         raise Inconclusive(
             f"{part.title}: {stage.first} kept serving users, so no failover was tested",
@@ -118,8 +110,7 @@ def refuse(stage: DrillEnvironment) -> Trial:
                 answer = _send_command(stage.mechanism.switch, stage.second)
             if "refused" not in answer:  # the switchover may be in progress
                 live.hold(stage.plan.objectives.pause)
-            with suppress(WaitTimeout):
-                traffic.until(lambda: traffic.served(mark.fault), timeout, "users are served")
+            _await(traffic, lambda: traffic.served(mark.fault), timeout, "users are served")
             # Later errors are caused by the restore, not by the switchover.
             restored = traffic.measurement.mark(Fault(f"{stage.second} is given back", clock.now()))
         restored.end = clock.now()
@@ -133,16 +124,12 @@ def flap(stage: DrillEnvironment) -> Trial:
     The second fault lasts longer than the first failover took, but ends within the cooldown.
     """
     objectives = stage.plan.objectives
+    timeout = objectives.rto + stage.plan.service.timeout + _MARGIN
     first_loss, second_loss = stage.experiment(stage.first, PATH), stage.experiment(stage.second, PATH)
     with stage.served() as traffic:
         with first_loss.running():
             fault = traffic.measurement.mark(first_loss.fault)
-            with suppress(WaitTimeout):
-                traffic.until(
-                    lambda: traffic.served(fault),
-                    objectives.rto + stage.plan.service.timeout + _MARGIN,
-                    "users are served again",
-                )
+            _await(traffic, lambda: traffic.served(fault), timeout, "users are served again")
         takeover, second_fault_ratio = _first_write(traffic, stage.second, fault), 0.0
         if takeover and _standby_ready(stage):  # without a ready standby, no cooldown is needed to stay
             took = takeover - fault.start
@@ -150,13 +137,10 @@ def flap(stage: DrillEnvironment) -> Trial:
                 second_fault = traffic.measurement.mark(second_loss.fault)
                 left = objectives.calm - (clock.now() - takeover)
                 hold = min(SECOND_FAULT_RATIO * took, max(0.0, left - _MARGIN))
-                with suppress(WaitTimeout):  # the expected outcome
-                    traffic.until(
-                        lambda: _first_write(traffic, stage.first, second_fault), hold, "the primary writes again"
-                    )
+                goal = "the primary writes again"  # a timeout is the expected outcome
+                _await(traffic, lambda: _first_write(traffic, stage.first, second_fault), hold, goal)
                 second_fault_ratio = (clock.now() - second_fault.start) / took
-            with suppress(WaitTimeout):
-                traffic.until(lambda: traffic.served(second_fault), objectives.rto, "users are served again")
+            _await(traffic, lambda: traffic.served(second_fault), objectives.rto, "users are served again")
         failback = _fail_back(stage, traffic)
     reports = [first_loss.report, *([second_loss.report] if second_fault_ratio else [])]
     return _collect_trial(
@@ -200,29 +184,29 @@ def _fail_back(environment: DrillEnvironment, traffic: Traffic) -> Return | None
         failback = environment.back()
         began = clock.now()
         traffic.measurement.mark(failback.fault)
-        with suppress(WaitTimeout):
-            traffic.until(
-                lambda: traffic.served(failback.fault), environment.plan.objectives.pause + _MARGIN, "users are served"
-            )
+        timeout = environment.plan.objectives.pause + _MARGIN
+        _await(traffic, lambda: traffic.served(failback.fault), timeout, "users are served")
     _await_responses(traffic, began, 10.0)
     return failback
 
 
-def _await_responses(traffic: Traffic, since: float, timeout: float) -> None:
-    """Waits for `MIN_RESPONSES` responses to requests sent after ``since``. A timeout shows in the samples."""
+def _await(traffic: Traffic, condition: Callable[[], object], timeout: float, goal: str) -> None:
+    """Like `Traffic.until`, but a timeout is not an error: the samples show how long the outage lasted."""
     with suppress(WaitTimeout):
-        traffic.until(
-            lambda: len([a for a in traffic.answers() if a.invoked > since]) >= MIN_RESPONSES,
-            timeout,
-            "the pause is over, and users are served",
-        )
+        traffic.until(condition, timeout, goal)
+
+
+def _await_responses(traffic: Traffic, since: float, timeout: float) -> None:
+    """Waits for `MIN_RESPONSES` responses to requests sent after ``since``."""
+    goal = "the pause is over, and users are served"
+    _await(traffic, lambda: sum(a.invoked > since for a in traffic.answers()) >= MIN_RESPONSES, timeout, goal)
 
 
 def _collect_trial(
     environment: DrillEnvironment, traffic: Traffic, title: str, cut: float = inf, **details: Any
 ) -> Trial:
     """Collects the observations after the traffic has ended. ``cut`` is when the primary's partition ended, if any."""
-    faults = traffic.probe.faults
+    first, second, faults = environment.first, environment.second, traffic.probe.faults
     reads, writes = traffic.probe.outage(), traffic.write_outage()
     losses, unread = {}, ""
     try:
@@ -232,23 +216,8 @@ def _collect_trial(
     acks = {name: group.acks() for name, group in traffic.sorts.items()} | {"users": traffic.answers()}
     details |= {"no_ledger": environment.no_ledger, "by_status": traffic.by_status, "rate": traffic.rate}
     summary = probes_summary.summary(traffic.probe, reads, title)
-    late = _stale_member_responses(
-        environment, traffic, return_time(environment.first, acks, details.get("returned")), cut
-    )
-    return Trial(
-        title,
-        environment.first,
-        environment.second,
-        faults,
-        reads,
-        writes,
-        acks,
-        losses,
-        unread,
-        summary,
-        late=late,
-        **details,
-    )
+    late = _stale_member_responses(environment, traffic, return_time(first, acks, details.get("returned")), cut)
+    return Trial(title, first, second, faults, reads, writes, acks, losses, unread, summary, late=late, **details)
 
 
 def _stale_member_responses(

@@ -133,16 +133,10 @@ class Traffic:
                 self._first_acknowledged, what="a write is acknowledged", timeout=_START_TIMEOUT, interval=0.02
             )
             header = f"header:{self.service.header}"
-            target = Target(f"{self.service.url.rstrip('/')}/{self.book}/{first}", instance=header, fresh=True)
-            self.probe: Probe = measurement.add_probe(
-                availability(
-                    target,
-                    rate=self.rate,
-                    timeout=self.timeout,
-                    settle=_START_TIMEOUT,
-                    journal=self.cluster.guard.journal,
-                )
-            )
+            target = Target(f"{self._ledger_url(self.book)}/{first}", instance=header, fresh=True)
+            journal = self.cluster.guard.journal
+            probe = availability(target, rate=self.rate, timeout=self.timeout, settle=_START_TIMEOUT, journal=journal)
+            self.probe: Probe = measurement.add_probe(probe)
             self.neighbours = {
                 name: self._writes(url, f"{self.book}-{name}", min(DIRECT_RATE, self.rate / 2))
                 for name, url in self.beside.items()
@@ -160,9 +154,8 @@ class Traffic:
     @contextmanager
     def _ledgers(self) -> Iterator[None]:
         """Registers the records of all clients in the journal. After the block, reads them back and deletes them."""
-        ledger_urls = [
-            self._ledger_url(ledger_id) for ledger_id in (self.book, *(f"{self.book}-{name}" for name in self.beside))
-        ]
+        ledger_ids = (self.book, *(f"{self.book}-{name}" for name in self.beside))
+        ledger_urls = [self._ledger_url(ledger_id) for ledger_id in ledger_ids]
         entries = [undo.begin(self.cluster, f"the records {url}", way={"of": BOOK, "url": url}) for url in ledger_urls]
         try:
             yield
