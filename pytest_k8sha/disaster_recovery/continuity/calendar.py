@@ -62,6 +62,10 @@ class Occurrence:
         return self.drill.services or sorted({run.plan.service for run in self.runs} - {""})
 
     def as_dict(self) -> dict[str, Any]:
+        runs = [
+            {"id": run.id, "started": run.started.isoformat(), "verdict": run.verdict, "record": run.records[-1].path}
+            for run in self.runs
+        ]
         return {
             "name": self.drill.name,
             "date": self.drill.date,
@@ -69,15 +73,7 @@ class Occurrence:
             "services": self.services,
             "status": self.status,
             "verdict": self.decisive.verdict if self.decisive else None,
-            "runs": [
-                {
-                    "id": run.id,
-                    "started": run.started.isoformat(),
-                    "verdict": run.verdict,
-                    "record": run.records[-1].path,
-                }
-                for run in self.runs
-            ],
+            "runs": runs,
         }
 
 

@@ -80,11 +80,8 @@ def parse(path: Path, text: str) -> list[Document]:
             if not isinstance(data, dict):
                 continue
             document = Document(path, part, data, offset)
-            scalars = (
-                []
-                if parse_errors or data.keys().isdisjoint({"data", "items"})
-                else list(_scalars(yaml_io.compose(part)))
-            )
+            may_embed = not parse_errors and not data.keys().isdisjoint({"data", "items"})
+            scalars = list(_scalars(yaml_io.compose(part))) if may_embed else []
             documents += [_embedded(document, *scalar, problems) for scalar in scalars] if scalars else [document]
         problems += [replace(problem, line=problem.line and offset + problem.line) for problem in parse_errors]
     if problems:

@@ -331,9 +331,8 @@ def _add(drills: dict[str, DrillResult], record: hash_chain.RecordFile, line: ha
     if isinstance(entry, Plan):
         drills.setdefault(drill_id, DrillResult(drill_id, entry, time))
     if drill_id not in drills:
-        raise UsageError(
-            f"{location}: the start of the drill is missing", value=drill_id, remedy="pass all records of the drill"
-        )
+        problem = f"{location}: the start of the drill is missing"
+        raise UsageError(problem, value=drill_id, remedy="pass all records of the drill")
     drill = drills[drill_id]
     drill.add(entry, time)
     if all(other is not record for other in drill.records):

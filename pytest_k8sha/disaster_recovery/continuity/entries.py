@@ -67,15 +67,9 @@ class Entry(Part):
         except ValidationError as error:
             errors += errors_of(error)
         if errors:
-            raise ValidationError.from_exception_data(
-                cls.__name__,
-                [
-                    InitErrorDetails(
-                        type=PydanticCustomError("entry", "{message}", {"message": message}), loc=field, input=data
-                    )
-                    for field, message in errors
-                ],
-            )
+            causes = [(field, PydanticCustomError("entry", "{message}", {"message": text})) for field, text in errors]
+            details = [InitErrorDetails(type=cause, loc=field, input=data) for field, cause in causes]
+            raise ValidationError.from_exception_data(cls.__name__, details)
         return entry
 
     @classmethod
@@ -114,8 +108,7 @@ def cycle(needs: Mapping[str, Sequence[str]]) -> list[str]:
         if name in done:
             return []
         for other in needs.get(name, []):
-            names = walk(other, [*path, name])
-            if names:
+            if names := walk(other, [*path, name]):
                 return names
         done.add(name)
         return []

@@ -32,7 +32,7 @@ def contradictions(files: Files, today: date, runs: Sequence[DrillResult] = ()) 
     problems: list[FileProblem] = []
     schedules = [opened.content for opened in files.schedules]
     services = [service for opened in files.impact_analyses for service in opened.content.services]
-    improvements = {entry.id: entry for opened in files.trackings for entry in opened.content.improvements}
+    improvements = {entry.id: entry for entry in files.improvements}
     for analysis in files.impact_analyses:
         rules = [_objectives(analysis.content), _scenarios(analysis.content), _backups(analysis.content)]
         if schedules:
@@ -141,10 +141,9 @@ def _without_drill(bia: Bia, schedules: list[Schedule], runs: Sequence[DrillResu
         else f"no drill is planned for {today.year}"
     )
     names = [service.name for service in bia.services]
+    drilled = {run.plan.service for run in runs if run.started.year == today.year and carried_out(run)}
     for position, service in enumerate(bia.services):
-        if any(
-            run.plan.service == service.name and run.started.year == today.year and carried_out(run) for run in runs
-        ):
+        if service.name in drilled:
             continue
         if service.criticality == "critical" and not any(drill.covers(service.name, names) for drill in drills):
             yield ("services", position, "name"), f"{service.name} is critical, and {reason}"
@@ -158,9 +157,8 @@ def _quarters(schedule: Schedule) -> Problems:
         quarter = re.search(r"Q([1-4])", schedule.annual_drills[int(field[1])].quarter, re.IGNORECASE)
         drills += 1
         if quarter and int(quarter[1]) != (actual := (drill.date.month + 2) // 3):
-            misplaced.append(
-                ((*field, "date"), f"{drill.date} is in Q{actual}, and the drill is listed in {quarter[0]}")
-            )
+            message = f"{drill.date} is in Q{actual}, and the drill is listed in {quarter[0]}"
+            misplaced.append(((*field, "date"), message))
     if 2 * len(misplaced) < drills:
         yield from misplaced
 

@@ -103,10 +103,8 @@ class ConcurrentWrites:
             statuses = self.system.statuses()[0]
             self.multi_primary = any(status.component for status in statuses.values())
             for member, status in statuses.items():
-                if status.writable_replica:
-                    raise Inconclusive(
-                        f"test writes would make the replica {member} diverge: {status.writable_replica}"
-                    )
+                if setting := status.writable_replica:
+                    raise Inconclusive(f"test writes would make the replica {member} diverge: {setting}")
         names, token = self.system.members(), nonce("k8sha").replace("-", "_")
         tables = [f"{token}_{number}" for number in range(len(names))]
         self._tables.enter_context(self.system.temporary_tables(tables))
@@ -190,9 +188,8 @@ class ConcurrentWrites:
         return next(member for member in self.members if member.name == self.leader)
 
     def _failed(self, start: float, end: float) -> bool:
-        return any(
-            a.outcome is not Outcome.OK and start < (a.settled or 0.0) <= end for a in self._original_leader.attempts()
-        )
+        attempts = self._original_leader.attempts()
+        return any(a.outcome is not Outcome.OK and start < (a.settled or 0.0) <= end for a in attempts)
 
     def halt(self, since: float) -> Interval | None:
         """Returns the longest write outage after ``since``, between two acknowledged writes. Returns None if no write

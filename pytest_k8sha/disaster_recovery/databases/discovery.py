@@ -227,9 +227,8 @@ def _groups(servers: list[_Found], *, together: bool) -> list[list[_Found]]:
             keys.add(("controller", "" if together else group_of(server.pod)))
         joined = [group for group in groups if group[0] & keys]
         groups = [group for group in groups if not group[0] & keys]
-        groups.append(
-            (keys.union(*(k for k, _ in joined)), [*(s for _, candidates in joined for s in candidates), server])
-        )
+        members = [member for _, group in joined for member in group]
+        groups.append((keys.union(*(other for other, _ in joined)), [*members, server]))
     return [candidates for _, candidates in groups]
 
 

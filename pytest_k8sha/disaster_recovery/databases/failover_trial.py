@@ -180,9 +180,8 @@ def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: Clu
     try:
         with ExitStack() as fault:
             injected: list[Interval] = []
-            for spec, engine in faults.experiments(
-                cluster, case.system, case.writing.leader, case.action, recover_within
-            ):
+            experiments = faults.experiments(cluster, case.system, case.writing.leader, case.action, recover_within)
+            for spec, engine in experiments:
                 # Only the outermost experiment waits for the database, which cannot be steady during its fault.
                 experiment = Experiment(cluster, spec, engine, steady=None if injected else steady, within=lock)
                 fault.enter_context(experiment.running())

@@ -110,9 +110,8 @@ class PodDatabase:
 
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> Session:
         """Returns a session with one member. The caller closes it."""
-        return self.engine.connect(
-            Server(self.cluster, self.namespace, member, self.container(member), self.login), timeout
-        )
+        server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
+        return self.engine.connect(server, timeout)
 
     def statuses(self) -> tuple[dict[str, Status], dict[str, str]]:
         """Returns the status of each member that responds, and the error of each that does not."""
@@ -189,9 +188,8 @@ class PodDatabase:
     def _may_be_managed(self) -> bool:
         if self.has_operator() or self.managers():
             return True
-        scripts = [
-            json.dumps(item.get("data")) for item in self.cluster.resource("v1", "ConfigMap").list(self.namespace)
-        ]
+        config_maps = self.cluster.resource("v1", "ConfigMap").list(self.namespace)
+        scripts = [json.dumps(item.get("data")) for item in config_maps]
         texts = [*self.processes, *map(_programs, self.pods()), *scripts]
         return bool(self.engine.managers) and any(re.search(self.engine.managers, t, re.IGNORECASE) for t in texts)
 
@@ -246,18 +244,15 @@ class PodDatabase:
         return TableConnection(self, member, table)
 
     def lagging(self, timeout: float) -> dict[str, str]:
-        table = nonce("k8sha").replace("-", "_")
+        table, note = nonce("k8sha").replace("-", "_"), ""
         with self._tables([table]) as primary:
             with closing(self.session(primary, TIMEOUT)) as session:
                 try:
                     session.write(table, 0, b"k8sha")
                 except Inconclusive:  # the primary may be waiting for the replicas that are being checked
-                    outcome = Outcome.INFO
-                else:
-                    outcome = Outcome.OK
+                    note = f"; the primary did not acknowledge the write within {TIMEOUT:g} s"
             deadline, replicas = clock.Deadline(timeout), [member for member in self.members() if member != primary]
             problems = parallel_map(lambda replica: self._lag(replica, table, deadline), replicas, workers=8)
-        note = "" if outcome is Outcome.OK else f"; the primary did not acknowledge the write within {TIMEOUT:g} s"
         return {replica: problem + note for replica, problem in zip(replicas, problems, strict=True) if problem}
 
     def _lag(self, replica: str, table: str, deadline: clock.Deadline) -> str:

@@ -103,9 +103,8 @@ def _problems(plan: MonitoringPlan, folder: Path, fleet: Collection[str]) -> Ite
         if (other := names_by_value.setdefault(cluster.value, name)) != name:
             yield ("clusters", name), f"it has the same value as {other}, so their data cannot be distinguished"
         for key, action in (("lose", cluster.loss.lose), ("restore", cluster.loss.restore)) if cluster.loss else ():
-            if not is_call(action) and not shutil.which(
-                folder.absolute() / action[0] if "/" in action[0] else action[0]
-            ):
+            program = folder.absolute() / action[0] if "/" in action[0] else action[0]
+            if not is_call(action) and not shutil.which(program):
                 yield ("clusters", name, "loss", key), f"there is no executable program {action[0]}"
     for field, server in servers.items():
         try:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -188,9 +188,8 @@ def _get(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) ->
 def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Iterator[Object]:
     continue_token: str | None = ""
     while continue_token is not None:
-        answer = _get(
-            cluster, deadline, path, limit=PAGE, **{**query, **({"continue": continue_token} if continue_token else {})}
-        )
+        page = {"continue": continue_token} if continue_token else {}
+        answer = _get(cluster, deadline, path, limit=PAGE, **query, **page)
         yield from answer.get("items") or []
         continue_token = answer.get("metadata", {}).get("continue") or None
 
@@ -275,7 +274,7 @@ def _certificate(cluster: Cluster, deadline: clock.Deadline, status: ClusterStat
 
 
 def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
-    capacity: dict[str, Fraction] = {}
+    capacity: dict[str, Fraction] = defaultdict(Fraction)
     for node in _items(cluster, deadline, "/api/v1/nodes"):
         node_status = node.get("status") or {}
         if transition := node_lifecycle.transition(node):
@@ -285,21 +284,17 @@ def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) ->
         kubelet = str((node_status.get("nodeInfo") or {}).get("kubeletVersion", ""))
         status.kubelets[kubelet] = status.kubelets.get(kubelet, 0) + 1
         for resource in ("cpu", "memory"):
-            capacity[resource] = capacity.get(resource, Fraction()) + parse(
-                (node_status.get("allocatable") or {}).get(resource, "0")
-            )
+            capacity[resource] += parse((node_status.get("allocatable") or {}).get(resource, "0"))
     requests = Counter(
         request
         for pod in _unfinished_pods(cluster, deadline)
         for container in pod["spec"].get("containers") or []
         for request in (value_at(container, "resources.requests") or {}).items()
     )
-    used: dict[str, Fraction] = {}
+    used: dict[str, Fraction] = defaultdict(Fraction)
     for (resource, text), count in requests.items():
-        used[resource] = used.get(resource, Fraction()) + count * parse(text)
-    status.share = {
-        resource: float(used.get(resource, Fraction()) / total) for resource, total in capacity.items() if total
-    }
+        used[resource] += count * parse(text)
+    status.share = {resource: float(used[resource] / total) for resource, total in capacity.items() if total}
 
 
 def _unfinished_pods(cluster: Cluster, deadline: clock.Deadline) -> Iterator[Object]:
@@ -340,9 +335,8 @@ def _rights(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -
 
 def _is_allowed(cluster: Cluster, deadline: clock.Deadline, pair: Pair, namespace: str) -> bool:
     attributes = {"verb": pair.verb, "group": pair.group, "resource": pair.resource, "namespace": namespace}
-    return bool(
-        _review(cluster, deadline, "SelfSubjectAccessReview", {"resourceAttributes": attributes}).get("allowed")
-    )
+    review = _review(cluster, deadline, "SelfSubjectAccessReview", {"resourceAttributes": attributes})
+    return bool(review.get("allowed"))
 
 
 def _review(cluster: Cluster, deadline: clock.Deadline, kind: str, spec: Object) -> Object:

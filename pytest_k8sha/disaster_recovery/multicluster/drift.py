@@ -299,9 +299,8 @@ def compare(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override] 
 def idle(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override]) -> list[Override]:
     """Returns the overrides that declare values but match no object."""
     keys = {Key.of(obj) for objects in sets.values() for obj in objects}
-    return [
-        override for override in overrides if override.values is not None and not any(map(override.speaks_of, keys))
-    ]
+    declared = [override for override in overrides if override.values is not None]
+    return [override for override in declared if not any(map(override.speaks_of, keys))]
 
 
 def at(value: Any, path: str) -> Any:

@@ -79,9 +79,7 @@ class SetPlan(Part):
 
     @property
     def meant(self) -> list[Override]:
-        return [
-            Override.parse(override) if isinstance(override, str) else override.override for override in self.overrides
-        ]
+        return [Override.parse(entry) if isinstance(entry, str) else entry.override for entry in self.overrides]
 
 
 class PropagationPlan(Part):

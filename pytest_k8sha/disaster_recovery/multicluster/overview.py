@@ -82,30 +82,25 @@ def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) ->
     connection.warm()  # not counted toward the clusters' time
     deadline = clock.Deadline(timeout + GRACE)
     answers = at_once({name: partial(look, cluster, timeout) for name, cluster in clusters.items()}, deadline.seconds)
-    statuses = {}
+    statuses = []
     for name, cluster in clusters.items():
         answer = answers.get(name)
         if isinstance(answer, ClusterStatus):
-            statuses[name] = answer
+            statuses.append(answer)
             continue
         failure = str(answer) if isinstance(answer, K8shaError) else f"{type(answer).__name__}: {answer}"
         if answer is None:
             failure = f"no answer within {timeout:g} s; its credential plugin may be waiting for a login"
-        statuses[name] = ClusterStatus(name, cluster.state.context, failure=failure, took=deadline.spent)
-    overview = Overview([statuses[name] for name in clusters], deadline.spent)
-    overview.remarks = remarks(overview.sights, clock.epoch())
-    return overview
+        statuses.append(ClusterStatus(name, cluster.state.context, failure=failure, took=deadline.spent))
+    return Overview(statuses, deadline.spent, remarks(statuses, clock.epoch()))
 
 
 def remarks(sights: Sequence[ClusterStatus], now: float) -> list[Remark]:
     """Returns the problems of each cluster, and the differences between them. ``now`` is in epoch seconds."""
-    all_remarks: list[Remark] = []
-    for status in sights:
-        all_remarks += _cluster_remarks(status, now)
+    all_remarks = [remark for status in sights for remark in _cluster_remarks(status, now)]
     duplicates = twins({status.name: status.uid for status in sights})
     all_remarks += [Remark(name, f"is the same cluster as {other}", grave=True) for name, other in duplicates.items()]
-    all_remarks += _skew(sights) + _imbalance(sights) + _rights(sights)
-    return all_remarks
+    return all_remarks + _skew(sights) + _imbalance(sights) + _rights(sights)
 
 
 def _cluster_remarks(status: ClusterStatus, now: float) -> list[Remark]:
@@ -157,15 +152,13 @@ def _skew(statuses: Sequence[ClusterStatus]) -> list[Remark]:
 def _imbalance(statuses: Sequence[ClusterStatus]) -> list[Remark]:
     all_remarks = []
     for resource in ("cpu", "memory"):
-        measured = [status for status in statuses if resource in status.share]
-        if len(measured) < 2:
+        shares = {status.name: status.share[resource] for status in statuses if resource in status.share}
+        if len(shares) < 2:
             continue
-        low, high = min(measured, key=lambda s: s.share[resource]), max(measured, key=lambda s: s.share[resource])
-        if high.share[resource] - low.share[resource] > IMBALANCE:
-            text = (
-                f"has {high.share[resource]:.0%} of its {resource} requested, and {low.name} {low.share[resource]:.0%}"
-            )
-            all_remarks.append(Remark(high.name, text))
+        low, high = min(shares, key=shares.__getitem__), max(shares, key=shares.__getitem__)
+        if shares[high] - shares[low] > IMBALANCE:
+            text = f"has {shares[high]:.0%} of its {resource} requested, and {low} {shares[low]:.0%}"
+            all_remarks.append(Remark(high, text))
     return all_remarks
 
 

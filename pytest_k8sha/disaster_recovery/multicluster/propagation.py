@@ -98,10 +98,8 @@ class Order:
     def objects(self) -> list[Object]:
         """The objects that all clusters share, without the per-cluster replicas."""
         labels = {"app": LOAD}
-        pod = {
-            "metadata": {"labels": labels},
-            "spec": {"containers": [{"name": "it", "image": "registry.k8s.io/pause"}]},
-        }
+        container = {"name": "it", "image": "registry.k8s.io/pause"}
+        pod = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
         spec = {"paused": True, "selector": {"matchLabels": labels}, "template": pod}
         meta = {"namespace": self.space, "annotations": {"k8sha.dev/word": self.word}}
         return [
@@ -121,8 +119,7 @@ class Order:
             actual = cluster.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace)
             if actual is None:
                 return f"{key} does not exist"
-            path = missing(manifest, actual)
-            if path:
+            if path := missing(manifest, actual):
                 return f"{key} differs from the desired state at {path}"
         return ""
 
@@ -239,8 +236,7 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
 
     def changed(cluster: Cluster) -> str:
         """Describes how an object differs from the desired state, or from its state when it was first read."""
-        change = desired.lacks(cluster)
-        if change:
+        if change := desired.lacks(cluster):
             return change
         for before in result.objects[cluster.name]:
             key = Key.of(before)
@@ -305,9 +301,8 @@ def check_removal(course: PropagationResult, judge: Judge) -> None:
 def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")) -> None:
     """Checks that each round reached each cluster within the limit, as observed in that cluster."""
     for name in course.strangers:
-        judge.bad(
-            ClusterSubject(name), seen=f"the engine {course.engine} does not manage it", code="cluster-not-registered"
-        )
+        description = f"the engine {course.engine} does not manage it"
+        judge.bad(ClusterSubject(name), seen=description, code="cluster-not-registered")
     for round_name in rounds:
         for name, arrival in course.rounds[round_name].items():
             cluster = ClusterSubject(name)

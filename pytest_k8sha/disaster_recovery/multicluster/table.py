@@ -44,11 +44,9 @@ def rights(overview: Overview) -> list[dict[str, str]]:
         verbs_by_kind.setdefault(kind, []).append(verb)
     if not verbs_by_kind:
         return []
+    columns = sorted(verbs_by_kind.items())
     return [
-        {
-            "cluster": status.name,
-            **{kind: _allowed(status, kind, verbs) for kind, verbs in sorted(verbs_by_kind.items())},
-        }
+        {"cluster": status.name, **{kind: _allowed(status, kind, verbs) for kind, verbs in columns}}
         for status in overview.sights
     ]
 

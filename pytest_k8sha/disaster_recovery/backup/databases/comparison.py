@@ -49,9 +49,8 @@ def compare(
         else:
             results[name] = _missing(table, cutoff, knows_past=knows_past)
     for name, table in sorted(dropped.items()):
-        results[name] = TableResult(
-            Verdict.NOT_EVALUATED, f"{table.rows} rows were restored; the source no longer has it"
-        )
+        description = f"{table.rows} rows were restored; the source no longer has it"
+        results[name] = TableResult(Verdict.NOT_EVALUATED, description)
     return results
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import SAME_RUN_SECONDS
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup import helper_pod
@@ -24,9 +25,6 @@ date +%s
 find {DUMPS} -name lost+found -prune -o -type f -name "$1" -exec stat -c '%Y %s %n' {{}} + | sort -n | tail -n 100
 """
 """Prints the pod's current time, then the time, size and path of the newest files."""
-
-_SAME_RUN_SECONDS = 600
-"""Files written within this many seconds before the newest file belong to the same run of the job."""
 
 
 @dataclass(frozen=True)
@@ -67,6 +65,6 @@ def largest(listed: str) -> Latest:
     now, *lines = listed.splitlines()
     files = [line.split(" ", 2) for line in lines]
     last = max((int(time) for time, _, _ in files), default=0)
-    candidates = [(int(size), path, int(time)) for time, size, path in files if int(time) >= last - _SAME_RUN_SECONDS]
+    candidates = [(int(size), path, int(time)) for time, size, path in files if int(time) >= last - SAME_RUN_SECONDS]
     size, path, written = max(candidates, default=(0, "", 0))
     return Latest(path, size, written, int(now))

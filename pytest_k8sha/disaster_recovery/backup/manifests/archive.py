@@ -49,9 +49,8 @@ def files(path: Path) -> dict[str, bytes]:
         problems.append(FileProblem(str(path), 0, "", limits.OUT_OF_MEMORY))
     except Exception as error:  # noqa: BLE001 - each compression and encryption has its own errors
         reason = str(error) or type(error).__name__
-        problems.append(
-            FileProblem(str(path), 0, "", f"cannot be read as a folder, tar or zip, nor as YAML or JSON ({reason})")
-        )
+        message = f"cannot be read as a folder, tar or zip, nor as YAML or JSON ({reason})"
+        problems.append(FileProblem(str(path), 0, "", message))
     if not contents and not problems:
         problems.append(FileProblem(str(path), 0, "", "is an empty backup: it holds no *.yaml, *.yml or *.json file"))
     if problems:

@@ -181,18 +181,16 @@ def make(cluster: Cluster, target: Path) -> Backup:
     target.mkdir(mode=0o700, parents=True, exist_ok=True)
     (target / METADATA).touch(mode=0o600)
     (target / METADATA).write_text(json.dumps({"kind": KIND, "started": started}))  # marks it as incomplete
-    counts: dict[str, int] = {}
-    left_out: dict[str, int] = {}
+    counts, left_out = Counter[str](), Counter[str]()
     groups: dict[str, list[Object]] = {}
     for key, obj in sorted(objects.items()):
-        rule = normalize.skipped(obj)
-        if rule:
-            left_out[rule] = left_out.get(rule, 0) + 1
+        if rule := normalize.skipped(obj):
+            left_out[rule] += 1
             continue
         file_name = f"{key.qualified}/{key.namespace or '_cluster'}.json"
         obj["metadata"].pop("managedFields", None)
         groups.setdefault(file_name, []).append(obj)
-        counts[key.kind] = counts.get(key.kind, 0) + 1
+        counts[key.kind] += 1
     digests = {}
     for file_name, items in groups.items():
         file = target / file_name
@@ -233,9 +231,8 @@ def read(path: Path) -> Backup:
         for obj in _objects(content, name, problems):
             key = Key.of(obj)
             if key in backup.objects:
-                problems.append(
-                    FileProblem(name, 0, str(key), f"is a duplicate; it first appears in {backup.places[key]}")
-                )
+                message = f"is a duplicate; it first appears in {backup.places[key]}"
+                problems.append(FileProblem(name, 0, str(key), message))
             backup.objects.setdefault(key, obj)
             backup.places.setdefault(key, name)
     counted = Counter(key.kind for key in backup.objects)
@@ -276,8 +273,7 @@ def _objects(content: bytes, name: str, problems: list[FileProblem]) -> Iterable
             problems.append(FileProblem(name, 0, "items", f"a list is expected, not {type(items).__name__}"))
             continue
         for obj in items:
-            invalid = _invalid_field(obj)
-            if invalid:
+            if invalid := _invalid_field(obj):
                 problems.append(FileProblem(name, 0, *invalid))
             else:
                 yield obj
@@ -317,8 +313,7 @@ def _documents(content: bytes, name: str, problems: list[FileProblem]) -> list[A
 def _invalid_field(obj: Any) -> tuple[str, str] | None:
     """Returns the field that makes this an invalid API object, with the reason. None if it is valid."""
     for key in ("apiVersion", "kind", "metadata.name"):
-        field = value_at(obj, key)
-        if not isinstance(field, str):
+        if not isinstance(value_at(obj, key), str):
             return key, "is missing, or the document is not an object"
     for steps, message in manifests.secret_problems(obj):
         return f"{Key.of(obj)}: {'.'.join(steps)}", message

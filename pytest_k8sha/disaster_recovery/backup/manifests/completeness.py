@@ -63,15 +63,13 @@ def compare(
 ) -> Completeness:
     """Classifies the objects. ``unlisted`` holds the kinds that could not be read (``Kind.group``, or ``*.group`` for a
     whole group), with the reason. Missing objects of those kinds are unknown."""
-    completeness = Completeness()
+    completeness, unlisted = Completeness(), unlisted or {}
     for key, obj in expected.items():
-        rule = normalize.skipped(obj)
         other = actual.get(key)
-        if rule:
+        if rule := normalize.skipped(obj):
             completeness.classes[key] = (Class.SKIPPED, rule)
         elif other is None:
-            silent = unlisted or {}
-            reason = silent.get(f"{key.kind}.{key.group}") or silent.get(f"*.{key.group}", "")
+            reason = unlisted.get(f"{key.kind}.{key.group}") or unlisted.get(f"*.{key.group}", "")
             completeness.classes[key] = (
                 (Class.UNKNOWN, f"it could not be read: {reason}") if reason else (Class.MISSING, "not found")
             )
@@ -86,13 +84,10 @@ def compare(
 
 
 def _classify(expected: Object, actual: Object) -> tuple[Class, str]:
-    paths = normalize.differences(normalize.normal(_in_version(expected, actual)), normalize.normal(actual))
-    return (Class.DIFFERENT, listed(paths)) if paths else (Class.EQUAL, "")
-
-
-def _in_version(expected: Object, actual: Object) -> Object:
     """Ignores the API version, which depends on how the object was read and not on the object."""
-    return {**expected, "apiVersion": actual.get("apiVersion", expected.get("apiVersion"))}
+    expected = {**expected, "apiVersion": actual.get("apiVersion", expected.get("apiVersion"))}
+    paths = normalize.differences(normalize.normal(expected), normalize.normal(actual))
+    return (Class.DIFFERENT, listed(paths)) if paths else (Class.EQUAL, "")
 
 
 def report(
