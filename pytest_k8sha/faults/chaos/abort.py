@@ -56,9 +56,8 @@ class Clause:
         now = max((s.done or s.scheduled for s in samples), default=0.0)
         recent = [s for s in samples if s.outcome is not Outcome.MISSED and s.done >= now - self.over]
         if len(recent) < MIN_REQUESTS:
-            return Observation(
-                None, f"{len(recent)} requests in the last {self.over:g} s are too few for {self.figure}"
-            )
+            reason = f"{len(recent)} requests in the last {self.over:g} s are too few for {self.figure}"
+            return Observation(None, reason)
         value = self._value(recent, samples)
         shown = f"{100 * value:.1f} %" if self.figure == "error_rate" else f"{value:.3f} s"
         return Observation(value > self.limit, f"{self.figure} {shown} over {self.over:g} s, limit {self.text}")

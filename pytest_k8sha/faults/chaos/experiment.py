@@ -311,9 +311,8 @@ class Experiment:
                 describe=lambda observation: observation.seen,
             )
         except WaitTimeout as error:
-            raise Inconclusive(
-                f"{self.order.name}: {condition} was not measured within {seconds:g} s: {error.last}"
-            ) from error
+            problem = f"{condition} was not measured within {seconds:g} s"
+            raise Inconclusive(f"{self.order.name}: {problem}: {error.last}") from error
 
     def _check_fault_lasted(self, plan: Plan) -> None:
         """Checks that the fault did not end early, which would invalidate the measurement. Also evaluates the abort
@@ -332,9 +331,8 @@ class Experiment:
                 describe=lambda observation: observation.seen,
             )
         except WaitTimeout as error:
-            raise Inconclusive(
-                f"{self.order.name}: cannot confirm that the fault was still in effect: {error.last}"
-            ) from error
+            problem = "cannot confirm that the fault was still in effect"
+            raise Inconclusive(f"{self.order.name}: {problem}: {error.last}") from error
         if observation.holds is False:
             raise Inconclusive(f"{self.order.name}: the fault ended before it was undone: {observation.seen}")
 

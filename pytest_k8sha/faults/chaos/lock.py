@@ -25,8 +25,6 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.control_plane import age, server_time
 
 if TYPE_CHECKING:
-    from types import TracebackType
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 _RELEASE_TIMEOUT = 60.0
@@ -66,9 +64,7 @@ class ClusterLock:
             self._stack = stack.pop_all()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self._stack.close()
 
     def _lock_file(self, stack: ExitStack) -> None:

@@ -37,8 +37,7 @@ def spec_from_manifest(document: dict[str, Any], **terms: Any) -> ExperimentSpec
     """
     meta = _mapping(document, "metadata")
     annotations = _mapping(meta, "annotations")
-    unknown = unknown_annotations(annotations)
-    if unknown:
+    if unknown := unknown_annotations(annotations):
         raise UsageError("; ".join(f"{name}: {why}" for name, why in unknown.items()))
     spec: dict[str, Any] = {"action": "apply", "manifest": {"object": document}}
     for term in TERMS:

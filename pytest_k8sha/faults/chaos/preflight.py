@@ -37,42 +37,32 @@ class Refused(UsageError):
 
     def __init__(self, name: str, reasons: Sequence[str], *, remedy: str = "") -> None:
         self.reasons = list(reasons)
-        super().__init__(
-            f"the experiment {name} is refused, and nothing was changed: {'; '.join(reasons)}", remedy=remedy or None
-        )
+        problem = f"the experiment {name} is refused, and nothing was changed: {'; '.join(reasons)}"
+        super().__init__(problem, remedy=remedy or None)
 
 
 def plan(
     order: ExperimentSpec, candidates: Candidates, risks: Mapping[str, Sequence[str]], targets: tuple[Target, ...]
 ) -> Plan:
     """Returns the plan with its targets pinned. Raises `Refused` with all reasons at once."""
-    reasons = []
+    reasons, refused_rules = [], []
+    population = f"{candidates.population} {candidates.counted}"
     if not targets:
         instead = f": {candidates.instead}" if candidates.instead else ""
-        reasons.append(
-            f"zero targets: the selection matches none of {candidates.population} {candidates.counted}{instead}"
-        )
+        reasons.append(f"zero targets: the selection matches none of {population}{instead}")
     share = 100 * len(targets) / candidates.population if candidates.population else 0.0
-    if share > order.spec.limit:
-        reasons.append(
-            f"{len(targets)} of {candidates.population} {candidates.counted} are {share:.0f} %, above the blast radius "
-            f"of {order.spec.limit:g}%"
-        )
-    notes = {
-        **candidates.notes,
-        "blast radius": f"{len(targets)} of {candidates.population} {candidates.counted} ({share:.0f} %)",
-    }
+    if share > (limit := order.spec.limit):
+        reasons.append(f"{len(targets)} of {population} are {share:.0f} %, above the blast radius of {limit:g}%")
+    notes = {**candidates.notes, "blast radius": f"{len(targets)} of {population} ({share:.0f} %)"}
     for rule, consequences in risks.items():
         if not consequences:
             continue
         notes[rule] = "; ".join(consequences)
         if rule not in order.spec.accept:
+            refused_rules.append(rule)
             reasons += [f"{consequence} ({rule}: {RULES[rule]})" for consequence in consequences]
     if reasons:
-        refused_rules = sorted(
-            rule for rule, consequences in risks.items() if consequences and rule not in order.spec.accept
-        )
-        raise Refused(order.name, reasons, remedy=_remedy(order, refused_rules) if refused_rules else "")
+        raise Refused(order.name, reasons, remedy=_remedy(order, sorted(refused_rules)) if refused_rules else "")
     return Plan(order, targets, notes)
 
 
@@ -128,12 +118,10 @@ def explain_no_match(
     selection: Pods, namespaces: Collection[str], workloads: Sequence[Workload], pods: Sequence[Object]
 ) -> str:
     """Explains an empty selection: which namespace, pod, workload or container is missing, and which ones exist."""
-    missing = sorted({*selection.namespaces} - {*namespaces})
-    if missing:
+    if missing := sorted({*selection.namespaces} - {*namespaces}):
         return f"no such namespace {', '.join(missing)}; there are {join_names(namespaces)}"
     names = [pod["metadata"]["name"] for pod in pods if runs(pod)]
-    missing = sorted({*selection.names}.difference(*(_names(pod) for pod in pods if runs(pod))))
-    if missing:
+    if missing := sorted({*selection.names}.difference(*(_names(pod) for pod in pods if runs(pod)))):
         return f"no such pod {', '.join(missing)}; there are {join_names(names)}"
     containers = {c["name"] for pod in fitting_pods(pods, selection) for c in pod["spec"]["containers"]}
     if containers:
@@ -203,9 +191,8 @@ def pod_risks(pods: Sequence[Object], budgets: Iterable[Object], hit: Iterable[s
     if remaining < quorum(len(members)) and any(p["metadata"].get("uid", "") in lost_uids for p in members):
         risks["quorum"].append(_no_quorum(remaining, len(members)))
     affected = {p["metadata"].get("namespace", "") for p in pods if p["metadata"].get("uid", "") in lost_uids}
-    risks["system"] += [
-        f"pods in the namespace {name} would be affected" for name in sorted(affected) if is_system(name)
-    ]
+    system = filter(is_system, sorted(affected))
+    risks["system"] = [f"pods in the namespace {name} would be affected" for name in system]
     return risks
 
 

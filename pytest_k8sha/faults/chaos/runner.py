@@ -100,16 +100,14 @@ class Trial:
         """Waits for the service to recover and evaluates the probe. If no fault was injected, there is no verdict."""
         if probe is None:
             return
-        if not probe.faults:
-            judge.timelines.append(summary.summary(probe, probe.outage(), probe.target.name))
-            return
-        say("waiting for the service to recover")
-        timeout = max(experiment.spec.recover_within for experiment in self.orders)
-        for error in Measurement([probe]).await_recovery(timeout):
-            judge.unsure(ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error))
-        if probe.objective is not None:
+        if probe.faults:
+            say("waiting for the service to recover")
+            timeout = max(experiment.spec.recover_within for experiment in self.orders)
+            for error in Measurement([probe]).await_recovery(timeout):
+                judge.unsure(ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error))
+        if probe.faults and probe.objective is not None:
             probe.judge(judge)
-        else:  # no objective, but the timeline is still recorded
+        else:  # the timeline is still recorded
             judge.timelines.append(summary.summary(probe, probe.outage(), probe.target.name))
 
     @contextmanager
@@ -137,9 +135,8 @@ class Trial:
             if judge is not None:
                 judge.table(f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases])
         if judge is not None:
-            judge.ok(
-                f"experiment {order.name}", f"{live.report.effect}; undone: {live.report.phase('steady after').said}"
-            )
+            steady = live.report.phase("steady after").said
+            judge.ok(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
 
 
 def mark(probe: Probe, report: Report) -> None:

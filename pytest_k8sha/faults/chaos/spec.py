@@ -268,9 +268,8 @@ class Spec(_Model):
             names = " and ".join(blocks) or "none"
             raise ValueError(f"exactly one of {', '.join(ACTIONS)} must select the targets (given: {names})")
         if self.action not in ACTIONS[blocks[0]]:
-            raise ValueError(
-                f"{self.action!r} is not a valid action for {blocks[0]}; allowed: {', '.join(ACTIONS[blocks[0]])}"
-            )
+            allowed = ", ".join(ACTIONS[blocks[0]])
+            raise ValueError(f"{self.action!r} is not a valid action for {blocks[0]}; allowed: {allowed}")
         if (self.action == "delay") != (self.latency is not None):
             raise ValueError("`latency` is required for the action delay, and not allowed otherwise")
         if (self.action == "partition" and self.pods is not None) != (self.other_side is not None):

@@ -7,17 +7,11 @@ from collections.abc import Iterable
 from pytest_k8sha.rules.lint.engine.structure import nearest
 
 GROUP = "k8sha.dev"
-
-
 PREFIX = f"{GROUP}/"
-
-
 ACCEPT = f"{PREFIX}accept"
-
 
 TOUCHED = f"{PREFIX}touched"
 """Written by k8sha itself during recovery, so ``kubectl get -o yaml`` can copy it into a file."""
-
 
 TERMS = ("hold", "blastRadius", "seed", "accept", "proveWithin", "recoverWithin", "measure")
 """The supported annotations. Each value is YAML, and means the same as that field of a K8shaExperiment."""

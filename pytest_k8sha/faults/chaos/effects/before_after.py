@@ -137,9 +137,8 @@ class BeforeAfterMeter(TargetsMeter):
     def _timeout(self, name: str) -> float:
         """Returns the timeout of an attempt, in seconds."""
         baseline = self._baseline.get(name)
-        return (
-            BASELINE_TIMEOUT / 2 if baseline is None else max(RESPONSE_TIMEOUT, 10 * baseline.seconds)
-        ) + 2 * self._by
+        timeout = BASELINE_TIMEOUT / 2 if baseline is None else max(RESPONSE_TIMEOUT, 10 * baseline.seconds)
+        return timeout + 2 * self._by
 
     def _compare(self, baseline: Answer, now: Answer) -> tuple[bool, str]:
         if self._effect == "fails":
@@ -174,8 +173,7 @@ class Proxied(BeforeAfterMeter):
         return list(self._pods)
 
     def before(self) -> None:
-        without_port = [name for name, port in self._pods.items() if not port]
-        if without_port:
+        if without_port := [name for name, port in self._pods.items() if not port]:
             raise Inconclusive(f"{', '.join(without_port)} declares no TCP port to probe")
         super().before()
 
@@ -205,9 +203,8 @@ class Proxied(BeforeAfterMeter):
         try:
             self._cluster.client.request("GET", "/version", timeout=3 * RESPONSE_TIMEOUT)
         except RequestError as silent:
-            raise Inconclusive(
-                f"no answer ({error.kind}), and the API server itself does not answer: {silent}"
-            ) from silent
+            problem = f"no answer ({error.kind}), and the API server itself does not answer: {silent}"
+            raise Inconclusive(problem) from silent
 
 
 def proxied(pod: str, port: int, path: str = "/") -> str:
@@ -272,16 +269,10 @@ class Commands(BeforeAfterMeter):
 
 def run(cluster: Cluster, command: Command) -> Answer:
     """Runs a command in a pod. Raises `Inconclusive` if it cannot be run or does not finish in time."""
-    deadline = clock.Deadline(command.timeout)
+    pod, namespace, timeout = command.pod, command.namespace, command.timeout
+    deadline = clock.Deadline(timeout)
     try:
-        result = execute(
-            cluster.client,
-            command.pod,
-            command.namespace,
-            command.argv,
-            container=command.container,
-            timeout=command.timeout,
-        )
+        result = execute(cluster.client, pod, namespace, command.argv, container=command.container, timeout=timeout)
     except RequestError as error:
         raise Inconclusive(f"the command could not be run: {error}") from error
     description = f"exit code {result.code}: {(result.stderr or result.stdout).strip()[:200]}"

@@ -44,13 +44,10 @@ class Clocks(TargetsMeter):
                 yield pod, effect_unknown(str(error))
                 continue
             description = f"the clock of {pod} moved by {shift:.0f} s"
-            within_tolerance = abs(shift - self._offset) <= abs(self._offset) / 2
-            yield (
-                pod,
-                effect_present(description)
-                if within_tolerance
-                else effect_absent(f"{description}, not {self._offset:.0f} s"),
-            )
+            if abs(shift - self._offset) <= abs(self._offset) / 2:
+                yield pod, effect_present(description)
+            else:
+                yield pod, effect_absent(f"{description}, not {self._offset:.0f} s")
 
     def _difference(self, pod: str, port: int) -> float:
         """Returns the seconds by which the pod's clock is ahead of this machine's. The result is too low by at most one

@@ -7,8 +7,10 @@ observation is unknown and the experiment is inconclusive.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from operator import not_
 from typing import TYPE_CHECKING, Literal, Protocol
 
+from pytest_k8sha.clusters.kube.objects import container_statuses, is_being_deleted, is_ready
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engine import Observation
@@ -36,6 +38,11 @@ def effect_unknown(description: str) -> Observation:
 def name_of(pod: Object) -> str:
     """Returns the ``NAMESPACE/NAME`` of a pod."""
     return f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+
+
+def _current(cluster: Cluster, pod: Object) -> Object:
+    """Returns the pod that has this name now; empty if there is none."""
+    return cluster.resource("v1", "Pod").find(pod["metadata"]["name"], pod["metadata"]["namespace"]) or {}
 
 
 STATS_TIMEOUT = 40.0
@@ -85,13 +92,8 @@ class Identities:
     def look(self) -> Observation:
         surviving = []
         for pod in self._pods:
-            meta = pod["metadata"]
-            current = self._cluster.resource("v1", "Pod").find(meta["name"], meta["namespace"])
-            if (
-                current
-                and current["metadata"]["uid"] == meta["uid"]
-                and not current["metadata"].get("deletionTimestamp")
-            ):
+            current = _current(self._cluster, pod)
+            if current and current["metadata"]["uid"] == pod["metadata"]["uid"] and not is_being_deleted(current):
                 surviving.append(name_of(pod))
         replaced = len(self._pods) - len(surviving)
         if not self._count:
@@ -129,10 +131,8 @@ class Containers:
     def _statuses(self) -> list[tuple[str, Object]]:
         current_statuses = []
         for pod in self._pods:
-            meta = pod["metadata"]
-            current = self._cluster.resource("v1", "Pod").find(meta["name"], meta["namespace"]) or {}
+            statuses = {status["name"]: status for status in container_statuses(_current(self._cluster, pod))}
             container_names = self._names or (pod["spec"]["containers"][0]["name"],)
-            statuses = {s["name"]: s for s in current.get("status", {}).get("containerStatuses") or []}
             current_statuses += [(f"{name_of(pod)}/{name}", statuses.get(name, {})) for name in container_names]
         return current_statuses
 
@@ -144,26 +144,15 @@ class Unready(TargetsMeter):
         self._cluster, self._pods = cluster, list(pods)
 
     def before(self) -> None:
-        not_ready = [name for name, is_ready in self._readiness() if not is_ready]
-        if not_ready:
+        if not_ready := [name for name, ready in self._readiness() if not ready]:
             raise Inconclusive(f"{', '.join(not_ready)} was not ready before the fault")
 
     def looks(self) -> Iterator[tuple[str, Observation]]:
-        for name, is_ready in self._readiness():
-            yield (
-                name,
-                effect_absent(f"{name} is still ready") if is_ready else effect_present(f"{name} is not ready"),
-            )
+        for name, ready in self._readiness():
+            yield name, effect_absent(f"{name} is still ready") if ready else effect_present(f"{name} is not ready")
 
     def _readiness(self) -> list[tuple[str, bool]]:
-        readiness = []
-        for pod in self._pods:
-            meta = pod["metadata"]
-            current = self._cluster.resource("v1", "Pod").find(meta["name"], meta["namespace"]) or {}
-            conditions = current.get("status", {}).get("conditions") or []
-            ready = any(c.get("type") == "Ready" and c.get("status") == "True" for c in conditions)
-            readiness.append((name_of(pod), ready))
-        return readiness
+        return [(name_of(pod), is_ready(_current(self._cluster, pod))) for pod in self._pods]
 
 
 class Usage(TargetsMeter):
@@ -182,13 +171,7 @@ class Usage(TargetsMeter):
             return [name for uid, name in self._uids.items() if uid not in self._baseline]
 
         try:
-            eventually(
-                missing,
-                what="the kubelet's statistics",
-                timeout=STATS_TIMEOUT,
-                interval=0.5,
-                accept=lambda names: not names,
-            )
+            eventually(missing, what="the kubelet's statistics", timeout=STATS_TIMEOUT, interval=0.5, accept=not_)
         except WaitTimeout as error:
             raise Inconclusive(f"the kubelet has no statistics for its pods: {error.last}") from error
 
@@ -204,9 +187,8 @@ class Usage(TargetsMeter):
                 yield name, effect_unknown(f"the kubelet currently has no statistics for {name}")
                 continue
             usage, baseline = current[uid], self._baseline[uid]
-            description = (
-                f"{self._resource} of {name}: {usage / scale:.2f} {unit}, {baseline / scale:.2f} before the fault"
-            )
+            amounts = f"{usage / scale:.2f} {unit}, {baseline / scale:.2f} before the fault"
+            description = f"{self._resource} of {name}: {amounts}"
             yield name, effect_present(description) if usage - baseline >= self._by else effect_absent(description)
 
     def _read(self) -> dict[str, float]:
@@ -266,20 +248,12 @@ class SequentialMeter:
 
     def look(self) -> Observation:
         # Poll all pending meters: their order is unknown, and a missed effect does not recur.
-        observations = {
-            number: meter.look() for number, meter in enumerate(self._meters) if number not in self._observed
-        }
-        self._observed |= {
-            number: observation for number, observation in observations.items() if observation.holds is True
-        }
-        for observation in observations.values():
+        pending = {number: meter.look() for number, meter in enumerate(self._meters) if number not in self._observed}
+        self._observed |= {number: observation for number, observation in pending.items() if observation.holds is True}
+        for observation in pending.values():
             if observation.holds is not True:
-                return Observation(
-                    observation.holds,
-                    f"{observation.seen} (observed so far: {len(self._observed)} of {len(self._meters)})",
-                )
-        return (
-            Observation.all_of(list(self._observed.values()))
-            if self._observed
-            else effect_unknown("nothing measures the effect")
-        )
+                progress = f"observed so far: {len(self._observed)} of {len(self._meters)}"
+                return Observation(observation.holds, f"{observation.seen} ({progress})")
+        if not self._observed:
+            return effect_unknown("nothing measures the effect")
+        return Observation.all_of(list(self._observed.values()))

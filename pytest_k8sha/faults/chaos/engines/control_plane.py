@@ -51,8 +51,7 @@ class MembersEngine:
         members = _members(order)
         running = set(self._cluster.faults.running(members.component))
         total = self._count()
-        unknown = [number for number in members.numbers if number >= total]
-        if unknown:
+        if unknown := [number for number in members.numbers if number >= total]:
             raise UsageError(
                 f"{order.name}: cluster {self._cluster.name} has no such member",
                 value=", ".join(map(str, unknown)),
@@ -146,11 +145,8 @@ class MembersEngine:
     def _count(self) -> int:
         """Returns the number of members. The provider's list is preferred, because an API server that just started is
         not yet an endpoint of default/kubernetes."""
-        members = {
-            listener.member
-            for listener in self._cluster.provider.listeners(self._cluster.state)
-            if listener.member >= 0
-        }
+        listeners = self._cluster.provider.listeners(self._cluster.state)
+        members = {listener.member for listener in listeners if listener.member >= 0}
         return len(members) or int(self._cluster.capabilities.counts.get("members") or 1)
 
     def _observe_target(self, experiment: ExperimentSpec, target: Target) -> Observation:
@@ -161,9 +157,8 @@ class MembersEngine:
                 return Observation(restarted, f"{target} is {'a new' if restarted else 'still the same'} process")
             case "fill":
                 alarmed = etcd_space.nospace_alarms(self._cluster.etcd)
-                return Observation(
-                    bool(alarmed), f"{etcd_space.ALARM} is raised by {', '.join(alarmed) or 'no member'}"
-                )
+                description = f"{etcd_space.ALARM} is raised by {', '.join(alarmed) or 'no member'}"
+                return Observation(bool(alarmed), description)
             case "cut":
                 return self._is_partitioned(target)
             case "delay":
@@ -190,9 +185,8 @@ class MembersEngine:
         check."""
         if target.kind == "etcd":
             leader = self._cluster.etcd.status(target.member).leader
-            return Observation(
-                leader == "0", f"{target} reports {'no leader' if leader == '0' else f'leader {leader}'}"
-            )
+            reported = "no leader" if leader == "0" else f"leader {leader}"
+            return Observation(leader == "0", f"{target} reports {reported}")
         try:
             health = control_plane.health(self._cluster, self._endpoint(target), "/readyz")
         except RequestError as error:
@@ -266,9 +260,8 @@ def steady(cluster: Cluster) -> Observation:
             return Observation(holds=False, seen=f"etcd of member {member}: {error}")
     if len(leaders) != 1 or leaders == {"0"}:
         return Observation(holds=False, seen=f"the etcd members do not agree on a leader: {sorted(leaders)}")
-    return Observation(
-        holds=True, seen=f"{len(servers)} API servers are ready, {len(etcd)} etcd members agree on a leader"
-    )
+    description = f"{len(servers)} API servers are ready, {len(etcd)} etcd members agree on a leader"
+    return Observation(holds=True, seen=description)
 
 
 def etcd_leader(cluster: Cluster) -> int:
@@ -293,8 +286,7 @@ def _members(experiment: ExperimentSpec) -> Members:
 
 
 def _listener(cluster: Cluster, target: Target) -> Listener | None:
-    listeners = cluster.provider.listeners(cluster.state)
-    return next(
-        (listener for listener in listeners if (listener.component, listener.member) == (target.kind, target.member)),
-        None,
-    )
+    for listener in cluster.provider.listeners(cluster.state):
+        if (listener.component, listener.member) == (target.kind, target.member):
+            return listener
+    return None

@@ -76,13 +76,10 @@ class NodesEngine:
     def resolve(self, order: ExperimentSpec) -> Candidates:
         selection = _selection_of(order)
         nodes = self._cluster.resource("v1", "Node").list()
-        unknown = set(selection.names) - {n["metadata"]["name"] for n in nodes}
-        if unknown:
-            raise UsageError(
-                f"{order.name}: cluster {self._cluster.name} has no such node",
-                value=", ".join(sorted(unknown)),
-                allowed=[n["metadata"]["name"] for n in nodes],
-            )
+        names = [node["metadata"]["name"] for node in nodes]
+        if unknown := set(selection.names) - set(names):
+            problem = f"{order.name}: cluster {self._cluster.name} has no such node"
+            raise UsageError(problem, value=", ".join(sorted(unknown)), allowed=names)
         if order.spec.action == "partition":
             provider_partitions(self._cluster)
             if any(node_roles.is_control_plane(n) and _fits(n, selection) for n in nodes):
@@ -160,9 +157,8 @@ class NodesEngine:
                 return Observation(holds=False, seen=f"{target} is Ready")
         if action == "drain":
             return self._drain(plan)
-        return Observation(
-            holds=True, seen=f"{plan.names} {'is unschedulable' if action == 'cordon' else 'is not Ready'}"
-        )
+        state = "is unschedulable" if action == "cordon" else "is not Ready"
+        return Observation(holds=True, seen=f"{plan.names} {state}")
 
     def lasts(self, plan: Plan) -> bool:  # noqa: ARG002 - part of the Protocol
         return True
@@ -209,9 +205,8 @@ class NodesEngine:
         self.blockages = self._budgets.permanent(self._refused, timed_out=self._window.passed)
         if self.blockages and not self._partly:
             reasons = dict.fromkeys(f"{b.reason}; remedy: {b.remedy}" for b in self.blockages.values())
-            return Observation(
-                holds=False, seen=f"the drain of {plan.names} cannot finish: {'; '.join(reasons)}", blocked=True
-            )
+            problem = f"the drain of {plan.names} cannot finish: {'; '.join(reasons)}"
+            return Observation(holds=False, seen=problem, blocked=True)
         description = f"{plan.names} is cordoned, and {len(self.evicted)} pods were evicted"
         if self.left:
             description += f"; not evicted, because they have no controller: {', '.join(map(str, self.left))}"
@@ -230,13 +225,12 @@ class NodesEngine:
                 self.blocked[target] = f"{error.status} {error.why}"
                 if is_by_budget(error):
                     self._refused.add(target)
-                continue
             except RequestError as error:
                 self.blocked[target] = str(error)
-                continue
-            self.evicted[target] = clock.now()
-            self.blocked.pop(target, None)
-            self._waiting.discard(target)
+            else:
+                self.evicted[target] = clock.now()
+                self.blocked.pop(target, None)
+                self._waiting.discard(target)
 
 
 def _is_skipped_by_drain(pod: Object) -> bool:

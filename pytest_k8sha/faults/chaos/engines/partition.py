@@ -60,9 +60,8 @@ def partitioner_of(cluster: Cluster) -> Partitioner:
         if partitioner := backend.create(cluster):
             return partitioner
     systems = " or ".join(backend.name for backend in PARTITION_BACKENDS) or "a chaos engine"
-    raise NotEvaluated(
-        f"nothing on cluster {cluster.name} can partition the network", remedy=f"install {systems}, or use kind"
-    )
+    problem = f"nothing on cluster {cluster.name} can partition the network"
+    raise NotEvaluated(problem, remedy=f"install {systems}, or use kind")
 
 
 def api_endpoints(cluster: Cluster) -> list[Address]:
@@ -153,9 +152,8 @@ class PartitionEngine:
 
     def _api_addresses(self) -> list[Address]:
         service = self._cluster.resource("v1", "Service").get("kubernetes", "default")["spec"]
-        virtual = [
-            Address(ip, port["port"], only_port=True) for ip in service["clusterIPs"] for port in service["ports"]
-        ]
+        ports = [port["port"] for port in service["ports"]]
+        virtual = [Address(ip, port, only_port=True) for ip in service["clusterIPs"] for port in ports]
         return [*virtual, *api_endpoints(self._cluster)]
 
     def _service_addresses(self, peers: Sequence[Object]) -> list[Address]:

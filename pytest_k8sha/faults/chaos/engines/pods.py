@@ -5,10 +5,10 @@ The pod's controller or the kubelet restores what was removed. Only a frozen con
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.clusters.kube.objects import container_statuses, labels_of
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -74,9 +74,8 @@ class PodsEngine:
         population = sum(preflight.owner_of(p) in owners and preflight.runs(p) for p in pods)
         self._pods = {p["metadata"]["uid"]: p for p in matching}
         targets = tuple(map(preflight.pod_target, matching))
-        return Candidates(
-            targets, population, "pods of their workloads", "" if matching else self._why_no_target(selection)
-        )
+        instead = "" if matching else self._why_no_target(selection)
+        return Candidates(targets, population, "pods of their workloads", instead)
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         selection = _selection_of(order)
@@ -115,8 +114,7 @@ class PodsEngine:
                     if ready < workload.replicas:
                         return Observation(holds=False, seen=f"{workload} has {ready} of {workload.replicas} ready")
         before = preflight.serving(p for p in self._namespace_pods if preflight.workload_key(p) in uncounted)
-        fewer = preflight.lost_replicas(before, preflight.serving(current))
-        if fewer:
+        if fewer := preflight.lost_replicas(before, preflight.serving(current)):
             return Observation(holds=False, seen=fewer)
         counted += len(before)
         return Observation(holds=bool(counted) or None, seen=f"all replicas of {counted} workloads are ready")
@@ -202,20 +200,15 @@ class PodsEngine:
         return str(pod["spec"]["nodeName"]), str(status["containerID"])
 
     def _list(self, selection: Pods) -> list[Object]:
-        return [
-            p for name in dict.fromkeys(selection.namespaces) for p in self._cluster.resource("v1", "Pod").list(name)
-        ]
+        namespaces = dict.fromkeys(selection.namespaces)
+        return [pod for name in namespaces for pod in self._cluster.resource("v1", "Pod").list(name)]
 
 
 def evict(client: Client, name: str, namespace: str, *, uid: str = "") -> None:
     """Evicts one pod. Raises `ApiError`: 429 when its budget is used up, 500 when two budgets match."""
     options: Object = {"preconditions": {"uid": uid}} if uid else {}
-    body = {
-        "apiVersion": "policy/v1",
-        "kind": "Eviction",
-        "metadata": {"name": name, "namespace": namespace},
-        "deleteOptions": options,
-    }
+    metadata = {"name": name, "namespace": namespace}
+    body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options}
     try:
         client.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", body=body)
     except ApiError as error:
@@ -225,9 +218,8 @@ def evict(client: Client, name: str, namespace: str, *, uid: str = "") -> None:
 
 def _status(pod: Object, container: str) -> Object | None:
     """Returns the status of a container, by default the first."""
-    statuses: Iterable[Object] = (pod.get("status") or {}).get("containerStatuses") or []
     first = ((pod.get("spec") or {}).get("containers") or [{}])[0].get("name")
-    return next((s for s in statuses if s.get("name") == (container or first)), None)
+    return next((s for s in container_statuses(pod) if s.get("name") == (container or first)), None)
 
 
 def _selection_of(experiment: ExperimentSpec) -> Pods:
