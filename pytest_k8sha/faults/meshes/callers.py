@@ -84,10 +84,9 @@ class Caller:
         command += ["--request", method, "--header", "Connection: close", "--write-out", _TRAILER]
         command += ["--header", f"Authorization: Bearer {token}"] if token else []
         command.append(f"{self.origin}{path}#[1-{count}]")  # curl expands the range, and sends no fragment
+        timeout = 60 + count / 2
         try:
-            result = execute(
-                self.client, self.name, self.namespace, command, container=CONTAINER, timeout=60 + count / 2
-            )
+            result = execute(self.client, self.name, self.namespace, command, container=CONTAINER, timeout=timeout)
         except ApiError as error:
             if "executable file not found" not in str(error):
                 raise

@@ -54,14 +54,8 @@ def apiwrite(cluster: Cluster, *, namespace: str = "", url: str = "", server_nam
         raise NotEvaluated(
             f"a write probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
         )
-    return ApiTarget(
-        f"api-write://{cluster.name}",
-        cluster=cluster,
-        writes=True,
-        namespace=namespace,
-        at=url,
-        server_name=server_name,
-    )
+    name = f"api-write://{cluster.name}"
+    return ApiTarget(name, cluster=cluster, writes=True, namespace=namespace, at=url, server_name=server_name)
 
 
 def apirehearse(cluster: Cluster, method: str, path: str, body: Mapping[str, Any]) -> Target:
@@ -102,16 +96,9 @@ class ApiTarget(Target):
                 "a probe of the API must send fewer requests per second", value=rate, allowed=[f"up to {FASTEST:g}"]
             )
         cluster = self.cluster
-        uid = cluster.client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"]
+        uids = [cluster.client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"], *self.uids]
         fields = math.ceil(rate * STALE / OBJECTS)
-        config = {
-            **self.describe(),
-            "uids": [uid, *self.uids],
-            "objects": [],
-            "namespace": "",
-            "rate": rate,
-            "fields": fields,
-        }
+        config = {**self.describe(), "uids": uids, "objects": [], "namespace": "", "rate": rate, "fields": fields}
         if not self.writes:
             yield config
             return

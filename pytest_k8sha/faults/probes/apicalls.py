@@ -116,10 +116,9 @@ class Calls:
 
     def _rehearse(self, nonce: str) -> Result:
         rehearsal = self._config["rehearsal"]
+        body = filled(rehearsal["body"], nonce)
         try:
-            response = self._request(
-                rehearsal["method"], rehearsal["path"], filled(rehearsal["body"], nonce), {"dryRun": "All"}
-            )
+            response = self._request(rehearsal["method"], rehearsal["path"], body, {"dryRun": "All"})
         except ApiError as error:
             if error.status not in GONE:
                 raise

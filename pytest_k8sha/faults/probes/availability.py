@@ -27,8 +27,6 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.windows import blind
 
 if TYPE_CHECKING:
-    from types import TracebackType
-
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.rules.judge import Judge
 
@@ -131,7 +129,7 @@ class Probe:
             self._stack = stack.pop_all()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+    def __exit__(self, *_: object) -> None:
         self._stack.close()
 
     def halt(self) -> None:
@@ -244,9 +242,8 @@ class Probe:
         config_file, log = folder / "order.json", folder / "log"
         config_file.touch(mode=0o600)  # headers may carry credentials
         target = {**config, "timeout": self.timeout, "private": str(folder)}
-        config_file.write_text(
-            json.dumps({"target": target, "rate": self.rate, "timeout": self.timeout, "samples": str(path)})
-        )
+        order = {"target": target, "rate": self.rate, "timeout": self.timeout, "samples": str(path)}
+        config_file.write_text(json.dumps(order))
         self._file = SampleFile(path, self.target.parse)
         entry = self._journal.intent("process", place=str(folder), role="probe") if self._journal else 0
         read_end, self._pipe = os.pipe()
@@ -267,9 +264,8 @@ class Probe:
     def _await_first(self, log: Path) -> None:
         def first() -> bool:
             if self._program is not None and self._program.code is not None:
-                raise StartFailed(
-                    f"the probe of {self.target.name} exited at startup", logs={log: log.read_text()[-2000:]}
-                )
+                problem = f"the probe of {self.target.name} exited at startup"
+                raise StartFailed(problem, logs={log: log.read_text()[-2000:]})
             assert self._file is not None  # noqa: S101 - set when it was started
             self._file.more()
             return bool(self._file.head)
@@ -355,12 +351,6 @@ def availability(
     path = Path(samples) if samples else None
     if path and path.exists():
         raise UsageError("the sample file already exists", value=str(path))
-    return Probe(
-        target if isinstance(target, Target) else Target(target),
-        rate=rate,
-        timeout=timeout,
-        objective=parsed,
-        settle=settle,
-        samples=path,
-        journal=journal,
-    )
+    if not isinstance(target, Target):
+        target = Target(target)
+    return Probe(target, rate=rate, timeout=timeout, objective=parsed, settle=settle, samples=path, journal=journal)

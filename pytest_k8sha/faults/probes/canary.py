@@ -20,10 +20,6 @@ _LOST = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, Any]:
     """Returns a one-pod Deployment that every Pod Security level admits. The pod prefers the node ``near``, and is
     evicted from a lost node after ``toleration`` seconds."""
-    prefers = {
-        "weight": 100,
-        "preference": {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [near]}]},
-    }
     spec: dict[str, Any] = {
         "automountServiceAccountToken": False,
         "terminationGracePeriodSeconds": 1,
@@ -41,18 +37,13 @@ def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, A
         ],
     }
     if near:
+        host = {"key": "kubernetes.io/hostname", "operator": "In", "values": [near]}
+        prefers = {"weight": 100, "preference": {"matchExpressions": [host]}}
         spec["affinity"] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [prefers]}}
     labels = {LABEL: name}
-    return {
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {"name": name},
-        "spec": {
-            "replicas": 1,
-            "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": labels}, "spec": spec},
-        },
-    }
+    template = {"metadata": {"labels": labels}, "spec": spec}
+    workload = {"replicas": 1, "selector": {"matchLabels": labels}, "template": template}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": workload}
 
 
 def pods(cluster: Cluster, namespace: str, name: str) -> list[dict[str, Any]]:

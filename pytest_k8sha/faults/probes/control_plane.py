@@ -198,13 +198,9 @@ def judge_health(
             answer = responses[endpoint.address, path]
             name = f"{endpoint} {path}"
             if isinstance(answer, RequestError):
+                remedy = "check the kube-apiserver of that member, or remove the endpoint from default/kubernetes"
                 yield Finding.failed(
-                    name,
-                    str(answer),
-                    rule=rule,
-                    remedy="check the kube-apiserver of that member, or remove the endpoint from default/kubernetes",
-                    about=endpoint,
-                    code="api-server-unreachable",
+                    name, str(answer), rule=rule, remedy=remedy, about=endpoint, code="api-server-unreachable"
                 )
                 continue
             absent = sorted(expected - set(answer.said))
@@ -286,9 +282,8 @@ def ahead(lease: Mapping[str, Any], now: float) -> str:
     Lease cannot show whether the holder is alive. Otherwise returns an empty string."""
     renewed = (lease.get("spec") or {}).get("renewTime")
     seconds = datetime.fromisoformat(renewed).timestamp() - now if renewed else 0.0
-    return (
-        f"renewed {seconds:.0f} s ahead of the API server's time: a clock is wrong" if seconds > RENEW_INTERVAL else ""
-    )
+    problem = f"renewed {seconds:.0f} s ahead of the API server's time: a clock is wrong"
+    return problem if seconds > RENEW_INTERVAL else ""
 
 
 def is_fresh(lease: Mapping[str, Any], now: float) -> bool:

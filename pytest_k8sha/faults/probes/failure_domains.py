@@ -61,9 +61,8 @@ def _busiest(inventory: Inventory, domains: list[Place], excluded: Collection[st
         raise Inconclusive(f"stopping a {kind} needs another ready {kind}; ready {kind}s: {ready}{excluded_note}")
 
     def workload_count(domain: Place) -> int:
-        return len(
-            {str(w) for w in inventory.scalable if any(stands_on(p, domain.nodes) for p in inventory.pods_of(w))}
-        )
+        affected = (w for w in inventory.scalable if any(stands_on(p, domain.nodes) for p in inventory.pods_of(w)))
+        return len(set(map(str, affected)))
 
     return max(sorted(candidates, key=str), key=workload_count)
 

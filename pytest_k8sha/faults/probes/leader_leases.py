@@ -46,19 +46,13 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
             yield Finding.skipped(component, reason, related=related)
             continue
         if duration > LEASE_SECONDS and not set_by:
-            problems.append(
-                (
-                    f"a lost leader is replaced after {duration} s at the earliest",
-                    f"set --leader-elect-lease-duration={LEASE_SECONDS}s (with a renew deadline of 10s)",
-                )
-            )
+            remedy = f"set --leader-elect-lease-duration={LEASE_SECONDS}s (with a renew deadline of 10s)"
+            problems.append((f"a lost leader is replaced after {duration} s at the earliest", remedy))
+        description = "; ".join(problem for problem, _ in problems)
         yield Finding.that(
             not problems,
             component,
-            (
-                "; ".join(problem for problem, _ in problems)
-                or f"{holder} leads, renewed {seconds:.0f} s ago, lease of {duration} s"
-            ),
+            description or f"{holder} leads, renewed {seconds:.0f} s ago, lease of {duration} s",
             rule=f"a leader renews its Lease, and is replaced after {LEASE_SECONDS} s without a renewal",
             remedy="; ".join(fix for _, fix in problems),
             related=related,

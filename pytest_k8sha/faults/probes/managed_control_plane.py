@@ -67,12 +67,8 @@ def judge_identities(service: ManagedService, leases: Iterable[Mapping[str, Any]
     fresh = [lease for lease in leases if control_plane.is_fresh(lease, now)]
     for lease in fresh:
         name, seconds = lease["metadata"]["name"], control_plane.age(lease, now)
-        yield Finding.passed(
-            f"Lease {name}",
-            f"renewed {seconds:.0f} s ago",
-            about=ObjectRef("Lease", name, "kube-system", "coordination.k8s.io/v1"),
-        )
+        ref = ObjectRef("Lease", name, "kube-system", "coordination.k8s.io/v1")
+        yield Finding.passed(f"Lease {name}", f"renewed {seconds:.0f} s ago", about=ref)
     if not fresh:
-        yield Finding.inconclusive(
-            ObjectRef.for_name("API servers"), f"{service.name}, which runs them, shows no fresh Lease"
-        )
+        reason = f"{service.name}, which runs them, shows no fresh Lease"
+        yield Finding.inconclusive(ObjectRef.for_name("API servers"), reason)

@@ -59,9 +59,8 @@ class MeasuredDuration:
             reason = f"{seen}: the objective of {self.goal:g} s lies between the bounds"
             judge.unsure(self.subject, reason)
         if self.lasted.bounded:
-            judge.measure(
-                self.measure, round(self.lasted.hi, 2), "s", round(self.lasted.lo, 2), round(self.lasted.hi, 2)
-            )
+            lo, hi = round(self.lasted.lo, 2), round(self.lasted.hi, 2)
+            judge.measure(self.measure, hi, "s", lo, hi)
         judge.timelines.append(self._timeline(verdict, seen))
         return verdict
 
@@ -74,14 +73,7 @@ class MeasuredDuration:
         """Returns a timeline in the format of `pytest_k8sha.faults.probes.summary.summary`, without latencies."""
         lo, hi = round(self.lasted.lo, 4), round(self.lasted.hi, 4) if math.isfinite(self.lasted.hi) else None
         window = {"start": [0.0, 0.0], "end": [lo, hi], "lo": lo, "hi": hi, "failures": 0, "said": description}
-        objective = {
-            "figure": self.figure,
-            "limit": self.goal,
-            "unit": "s",
-            "lo": lo,
-            "hi": hi,
-            "verdict": str(verdict),
-        }
+        objective = {"figure": self.figure, "limit": self.goal, "unit": "s", "lo": lo, "hi": hi}
         return {
             "subject": str(self.subject),
             "seconds": 1.25 * max(self.goal, lo, hi or 0.0),
@@ -89,5 +81,5 @@ class MeasuredDuration:
             "windows": [window],
             "windows_all": 1,
             "figures": {self.figure: [lo, hi]},
-            "objective": [{**objective, "text": self.clause.text}],
+            "objective": [{**objective, "verdict": str(verdict), "text": self.clause.text}],
         }

@@ -12,6 +12,7 @@ Times and rates have an upper limit (``<``, ``<=``), availability a lower one. A
 from __future__ import annotations
 
 import math
+import operator
 import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -39,6 +40,7 @@ _CLAUSE = re.compile(
     r"(?P<rest>[0-9a-zµ. ]*)",
     re.ASCII,
 )
+_RELATIONS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
 _PERCENTILE = re.compile(r"p([0-9]{1,2}(?:\.[0-9]{1,3})?)", re.ASCII)
 
 
@@ -63,22 +65,11 @@ class Clause:
 
     def judge(self, value: Interval) -> Verdict:
         """Passes if every value in the interval meets the limit, fails if none does, and is otherwise inconclusive."""
-        if self._meets(value.lo) and self._meets(value.hi):
+        compare = _RELATIONS.get(self.relation, operator.ge)
+        met = [compare(bound, self.limit) for bound in (value.lo, value.hi)]
+        if all(met):
             return Verdict.PASSED
-        if not self._meets(value.lo) and not self._meets(value.hi):
-            return Verdict.FAILED
-        return Verdict.INCONCLUSIVE
-
-    def _meets(self, value: float) -> bool:
-        match self.relation:
-            case "<":
-                return value < self.limit
-            case "<=":
-                return value <= self.limit
-            case ">":
-                return value > self.limit
-            case _:
-                return value >= self.limit
+        return Verdict.INCONCLUSIVE if any(met) else Verdict.FAILED
 
     def __str__(self) -> str:
         return self.text
@@ -154,19 +145,15 @@ def _clause(text: str, objective: str) -> Clause:
         raise UsageError(f"the objective {text!r} {problem}", value=unit or None, allowed=units)
     upward = figure == "availability"
     if (relation[0] == ">") != upward:
-        raise UsageError(
-            f"{figure} has {'a lower' if upward else 'an upper'} limit",
-            value=text,
-            allowed=[">", ">="] if upward else ["<", "<="],
-        )
+        bound, relations = ("a lower", [">", ">="]) if upward else ("an upper", ["<", "<="])
+        raise UsageError(f"{figure} has {bound} limit", value=text, allowed=relations)
     if unit == "%" and number > 100:
         raise UsageError("a percentage cannot exceed 100 %", value=text)
     value = f"{match['number']}{unit}{match['rest'].rstrip()}"
     limit = number / 100 if unit == "%" else durations.seconds(value)
     if limit is None or (unit == "%" and match["rest"]):
-        raise UsageError(
-            "the objective has an invalid duration or percentage", value=text, allowed=["500ms", "5s", "1m30s", "0.1%"]
-        )
+        examples = ["500ms", "5s", "1m30s", "0.1%"]
+        raise UsageError("the objective has an invalid duration or percentage", value=text, allowed=examples)
     if (relation == "<" and limit == 0) or (relation == ">" and limit == 1):
         raise UsageError("no measurement can meet this objective", value=text)
     return Clause(figure, relation, limit, f"{figure} {relation} {value}")

@@ -47,14 +47,9 @@ def inside(
         raise NotEvaluated(
             f"a pod probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
         )
+    labels = dict(labels or {})
     return PodTarget(
-        url,
-        expect=expect,
-        instance=instance,
-        cluster=cluster,
-        namespace=namespace,
-        labels=dict(labels or {}),
-        node=node,
+        url, expect=expect, instance=instance, cluster=cluster, namespace=namespace, labels=labels, node=node
     )
 
 
@@ -62,9 +57,8 @@ def check_askable(target: Target) -> None:
     """Raises `UsageError` for a target whose responses cannot be evaluated from a pod."""
     kind_name = Target.describe(target)["kind"]
     if kind_name not in KINDS:
-        raise UsageError(
-            "a probe from a pod does not support TLS", value=target.url, allowed=[f"{kind}://…" for kind in KINDS]
-        )
+        schemes = [f"{kind}://…" for kind in KINDS]
+        raise UsageError("a probe from a pod does not support TLS", value=target.url, allowed=schemes)
     if kind_name != "http" and (target.expect or target.instance):
         raise UsageError(
             "for TCP and DNS, a probe from a pod sees only whether the request succeeded",
@@ -110,8 +104,7 @@ class PodTarget(Target):
             raise UsageError(
                 "a probe from a pod must send fewer requests per second", value=rate, allowed=[f"up to {FASTEST:g}"]
             )
-        missing = cluster.capabilities.missing(["nodes:real"])
-        if missing:
+        if missing := cluster.capabilities.missing(["nodes:real"]):
             raise NotEvaluated(f"a probe from a pod {missing[0]}")
         image = escape_pods.ensure_image(cluster)
         with ExitStack() as stack:
@@ -122,10 +115,5 @@ class PodTarget(Target):
             pod = probe_pods.pod_of(nonce("probe"), self.labels, self.node or None, image, (probe_pods.CONTROL,))
             pod["metadata"]["namespace"] = namespace
             (created,) = stack.enter_context(escape_pods.serving(cluster, [pod]))
-            config = {
-                "pod": created["metadata"]["name"],
-                "namespace": namespace,
-                "agent": probe_pods.CONTROL,
-                "rate": rate,
-            }
-            yield {**self.describe(), **config}
+            config = {"pod": created["metadata"]["name"], "namespace": namespace, "agent": probe_pods.CONTROL}
+            yield {**self.describe(), **config, "rate": rate}

@@ -92,11 +92,10 @@ class Conversation(asyncio.Protocol):
         self._end(complete=False)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        if not self.ended.done():
-            if exc is not None:
-                self.ended.set_exception(exc)
-            else:
-                self.ended.set_result(False)
+        if exc is None:
+            self._end(complete=False)
+        elif not self.ended.done():
+            self.ended.set_exception(exc)
 
     def _end(self, *, complete: bool) -> None:
         if not self.ended.done():
@@ -153,13 +152,9 @@ async def talk(
     for host in await address.hosts():
         conversation = Conversation(request, is_complete)
         try:
+            source = address.source(host)
             await loop.create_connection(
-                lambda c=conversation: c,
-                host,
-                address.port,
-                ssl=tls,
-                server_hostname=name,
-                local_addr=address.source(host),
+                lambda c=conversation: c, host, address.port, ssl=tls, server_hostname=name, local_addr=source
             )
         except OSError as caught:
             error = caught  # like a browser, try the next address

@@ -103,10 +103,8 @@ class SampleFile:
         for line in lines:
             if isinstance(line, list):
                 k, scheduled, sent, done, outcome, *rest = line
-                if len(rest) == 4:  # with the answer itself, for the parser
-                    new.append(self._parsed(k, scheduled, sent, done, outcome, *rest))
-                else:
-                    new.append(Sample(k, scheduled, sent, done, _OUTCOMES[outcome], *rest))
+                sample = Sample(k, scheduled, sent, done, _OUTCOMES[outcome], *rest[:3])
+                new.append(self._parsed(sample, rest[3]) if len(rest) == 4 else sample)  # with the answer itself
             elif "end" in line:
                 self.end, self.ended = line["end"], line["at"]
             else:
@@ -118,26 +116,13 @@ class SampleFile:
         """SHA-256 of the file, in hexadecimal."""
         return sha256(self.path.read_bytes()).hexdigest()
 
-    def _parsed(  # noqa: PLR0913, RUF100
-        self,
-        k: int,
-        scheduled: float,
-        sent: float,
-        done: float,
-        outcome_name: str,
-        nonce: str,
-        instance: str,
-        text: str,
-        raw: Any,
-    ) -> Sample:
-        outcome = _OUTCOMES[outcome_name]
-        if self.parse is not None and outcome is Outcome.OK:
-            try:
-                parsed = self.parse(Answer(raw["status"], raw["headers"], raw["body"]))
-            except (ValueError, KeyError, TypeError) as error:
-                parsed, text = None, f"the parser raised {type(error).__name__}: {error}"
-            if parsed is None:
-                outcome, text = Outcome.WRONG, text or "the parser rejects the response"
-            else:
-                instance = parsed
-        return Sample(k, scheduled, sent, done, outcome, nonce, instance, text)
+    def _parsed(self, sample: Sample, raw: Any) -> Sample:
+        if self.parse is None or not sample.ok:
+            return sample
+        try:
+            instance = self.parse(Answer(raw["status"], raw["headers"], raw["body"]))
+        except (ValueError, KeyError, TypeError) as error:
+            return sample._replace(outcome=Outcome.WRONG, detail=f"the parser raised {type(error).__name__}: {error}")
+        if instance is None:
+            return sample._replace(outcome=Outcome.WRONG, detail=sample.detail or "the parser rejects the response")
+        return sample._replace(instance=instance)

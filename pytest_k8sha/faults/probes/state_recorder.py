@@ -89,12 +89,8 @@ class ClusterState:
 
     def of(self, workload: Workload) -> list[PodState]:
         """Returns the pods that a workload selects."""
-        selector = workload.spec.get("selector")
-        return [
-            pod
-            for pod in self.pods.values()
-            if pod.namespace == workload.namespace and selects(selector, dict(pod.labels))
-        ]
+        pods = [pod for pod in self.pods.values() if pod.namespace == workload.namespace]
+        return [pod for pod in pods if selects(workload.spec.get("selector"), dict(pod.labels))]
 
     def ready(self, workload: Workload) -> list[PodState]:
         """Returns the pods of a workload that are ready and not being deleted."""
@@ -141,29 +137,23 @@ class StateRecorder(Poller):
 
     def least(self, workload: Workload, *, since: float, until: float | None = None) -> int | None:
         """Returns the lowest recorded number of ready pods of a workload; None without a state."""
-        counts = [len(state.ready(workload)) for state in self.within(since, until)]
-        return min(counts) if counts else None
+        return min((len(state.ready(workload)) for state in self.within(since, until)), default=None)
 
     def until(self, so: Callable[[ClusterState], bool], *, timeout: float, what: str) -> bool:
         """Waits until a new state meets a condition. Returns False after ``timeout`` seconds, once one more state has
         been recorded."""
-        started_at = clock.now()
+        started_at, interval = clock.now(), POLL_INTERVAL / 2
+
+        def is_met() -> bool:
+            return self.last.asked >= started_at and so(self.last)
+
         try:
-            eventually(
-                lambda: self.last.asked >= started_at and so(self.last),
-                what=what,
-                timeout=timeout,
-                interval=POLL_INTERVAL / 2,
-                growth=1.0,
-            )
+            eventually(is_met, what=what, timeout=timeout, interval=interval, growth=1.0)
         except WaitTimeout:
             ended = clock.now()
             with suppress(WaitTimeout):  # the bounds then show how long the cluster was observed
                 eventually(
-                    lambda: self.last.asked >= ended,
-                    what="a final poll",
-                    timeout=FINAL_POLL_TIMEOUT,
-                    interval=POLL_INTERVAL / 2,
+                    lambda: self.last.asked >= ended, what="a final poll", timeout=FINAL_POLL_TIMEOUT, interval=interval
                 )
             return False
         return True

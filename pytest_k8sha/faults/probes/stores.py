@@ -13,7 +13,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.execute import Executed, execute
 from pytest_k8sha.core import http_request
 from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, TransportError, UsageError
 from pytest_k8sha.core.model import nonce
@@ -78,27 +78,24 @@ class FileStore:
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         script = 'printf "%s\\n" "$2" >> "$1" && sync'
-        command = ["sh", "-c", script, "ledger", self._path, f"{seq} {_encoded(payload)}"]
         try:
-            done = execute(
-                self._client, self._pod, self._namespace, command, container=self._container, timeout=self._timeout
-            )
+            done = self._run(self._timeout, script, f"{seq} {_encoded(payload)}")
         except (ApiError, TransportError):
             return Outcome.INFO
         # A line that was written but not synced may or may not survive.
         return Outcome.OK if done.code == 0 else Outcome.INFO
 
     def read(self) -> list[Record]:
-        script = f'[ -e "$1" ] || exit {_ABSENT}; cat < "$1"'
-        command = ["sh", "-c", script, "ledger", self._path]
-        done = execute(
-            self._client, self._pod, self._namespace, command, container=self._container, timeout=READ_TIMEOUT
-        )
+        done = self._run(READ_TIMEOUT, f'[ -e "$1" ] || exit {_ABSENT}; cat < "$1"')
         if done.code == _ABSENT:
             return []
         if done.code:
             raise Inconclusive(f"{self._path} in pod {self._namespace}/{self._pod} cannot be read: {done.stderr[:500]}")
         return [_record(*line.partition(" ")[::2]) for line in done.stdout.splitlines()]
+
+    def _run(self, timeout: float, script: str, *arguments: str) -> Executed:
+        command = ["sh", "-c", script, "ledger", self._path, *arguments]
+        return execute(self._client, self._pod, self._namespace, command, container=self._container, timeout=timeout)
 
 
 class HttpStore:

@@ -57,14 +57,8 @@ def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str
         if judgement.verdict is Verdict.PASSED:
             judge.ok(label, description, about=about)
         elif judgement.verdict is Verdict.FAILED:
-            judge.bad(
-                label,
-                seen=description,
-                rule=f"{judgement.clause.text}, for {subject}",
-                about=about,
-                name=name or subject,
-                code=f"objective-missed:{judgement.clause.figure}",
-            )
+            rule, code = f"{judgement.clause.text}, for {subject}", f"objective-missed:{judgement.clause.figure}"
+            judge.bad(label, seen=description, rule=rule, about=about, name=name or subject, code=code)
         else:
             judge.unsure(label, description, about=about)
         factor = 100 if judgement.clause.unit == "%" else 1

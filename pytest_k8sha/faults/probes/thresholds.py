@@ -51,15 +51,8 @@ def within(
 
 def in_time(judge: Judge, took: Interval, objectives: Objectives) -> None:
     """Checks that a trial restore, which is only part of a recovery, does not exceed the RTO by itself."""
-    within(
-        judge,
-        "time of the restore",
-        took,
-        objectives.rto,
-        "restore less data, restore parts in parallel, or relax the RTO",
-        name="restore",
-        about=ObjectRef.for_name("restore"),
-    )
+    remedy, about = "restore less data, restore parts in parallel, or relax the RTO", ObjectRef.for_name("restore")
+    within(judge, "time of the restore", took, objectives.rto, remedy, name="restore", about=about)
 
 
 def check_age(

@@ -161,14 +161,10 @@ class Traffic:
                 address = node_address(cluster, nodes, self._avoid, port)
             if address is None:
                 return f"{frontend} cannot be reached from this machine: no unaffected node has an address"
+            probed, rate, timeout = target(frontend.at(*address)), frontend.rate, frontend.timeout
+            objective = fitting(self._threshold.objective_text, rate, timeout)[0]
             probe = stack.enter_context(
-                availability(
-                    target(frontend.at(*address)),
-                    rate=frontend.rate,
-                    timeout=frontend.timeout,
-                    objective=fitting(self._threshold.objective_text, frontend.rate, frontend.timeout)[0],
-                    journal=cluster.guard.journal,
-                )
+                availability(probed, rate=rate, timeout=timeout, objective=objective, journal=cluster.guard.journal)
             )
         except (ApiError, ImpactRefused) as error:
             return f"{frontend} is not exposed, and no node port could be created for it: {error.problem}"

@@ -115,9 +115,8 @@ def read(overrides: Iterable[str]) -> dict[str, TrialThreshold]:
                 value=text,
                 remedy='such as "update: error_rate <= 0.1%" or "drain within 300s"',
             )
-        thresholds[name.strip()] = TrialThreshold(
-            previous.objective_text, _seconds(limit.strip(), text), "given by the user"
-        )
+        seconds = _seconds(limit.strip(), text)
+        thresholds[name.strip()] = TrialThreshold(previous.objective_text, seconds, "given by the user")
     return thresholds
 
 

@@ -135,9 +135,8 @@ def volume_store(
             timeout_error=lambda error, _: Inconclusive(f"no pod started on {node}: {store.events() or error.last}"),
         )
         # A ReplicaSet applies a new template only to new pods.
-        replica_sets.patch(
-            store.name, {"spec": {"template": {"spec": {"affinity": _affinity("NotIn", node)}}}}, namespace
-        )
+        template = {"spec": {"affinity": _affinity("NotIn", node)}}
+        replica_sets.patch(store.name, {"spec": {"template": template}}, namespace)
         yield store
     finally:
         store.close()

@@ -59,7 +59,6 @@ def _state(cluster: Cluster, obj: Object) -> str:
         with suppress(K8shaError):
             current = cluster.get(obj)
             failures = wait.find(cluster.client, current)[0][: wait.SHOWN]
-            return "; ".join(
-                [_has_started(current)[1], *(f"{failure.subject}: {failure.reason}" for failure in failures)]
-            )
+            reasons = [f"{failure.subject}: {failure.reason}" for failure in failures]
+            return "; ".join([_has_started(current)[1], *reasons])
     return "it does not report that it is ready"

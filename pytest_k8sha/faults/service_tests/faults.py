@@ -50,15 +50,8 @@ class WorkloadFaults:
     def kill(self, workload: Object, container: str) -> str:
         pod = self._pods(workload)[0]["metadata"]
         action = "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
-        experiment = pod_fault(
-            self.cluster,
-            "kill",
-            action,
-            [pod["namespace"]],
-            [pod["name"]],
-            container=container,
-            accept=["outage", "budget"],
-        )
+        namespaces, names, accept = [pod["namespace"]], [pod["name"]], ["outage", "budget"]
+        experiment = pod_fault(self.cluster, "kill", action, namespaces, names, container=container, accept=accept)
         with self._running(experiment, workload):
             return str(pod["name"])
 
@@ -155,9 +148,8 @@ class WorkloadFaults:
         with ClusterLock(cluster, "flood", seconds + START), self._marked("a neighbour floods the CPUs") as fault:
             namespace = cluster.create_namespace("k8sha-neighbour")
             try:
-                with escape_pods.running(
-                    cluster, [self._burner(n, namespace, image, resources) for n in nodes]
-                ) as pods:
+                burners = [self._burner(node, namespace, image, resources) for node in nodes]
+                with escape_pods.running(cluster, burners) as pods:
                     before = self._meters(pods)
                     fault.end = clock.now()
                     clock.pause(seconds)
@@ -198,9 +190,8 @@ class WorkloadFaults:
 
     def _spared(self) -> set[str]:
         """Returns the nodes that the measurement depends on."""
-        entrances = {
-            route.node for traffic in self.traffic for route in traffic.routes if route.cluster is self.cluster
-        }
+        routes = [route for traffic in self.traffic for route in traffic.routes]
+        entrances = {route.node for route in routes if route.cluster is self.cluster}
         nodes = {node["metadata"]["name"]: node for node in self.cluster.resource("v1", "Node").list()}
         return {name for name, node in nodes.items() if is_control_plane(node) or name in entrances}
 
