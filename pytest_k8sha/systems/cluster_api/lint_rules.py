@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.extension import LintRules, lint_rule, name_of, selects, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
@@ -135,14 +136,14 @@ def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
 @lint_rule(UNUSABLE, FRAGILE, kinds=[HEALTH_CHECK])
 def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
     name, selector = health_check["spec"]["clusterName"], health_check["spec"].get("selector") or {}
-    if not any(selector.values()) or (selector.get("matchLabels") or {}).get(CLUSTER_NAME, name) != name:
+    if not any(selector.values()) or required_labels(selector).get(CLUSTER_NAME, name) != name:
         message, remedy = "its selector is empty, or names another cluster", f"select machines of {name} by label"
         yield UNUSABLE.failed("invalid-selector", at(health_check, "spec.selector"), message, remedy)
     path, limit = _first(health_check, "spec.remediation.triggerIf.unhealthyLessThanOrEqualTo", "spec.maxUnhealthy")
     if _first(health_check, "spec.remediation.triggerIf.unhealthyInRange", "spec.unhealthyRange")[1]:
         return  # the range takes precedence
     machines = value_at(health_check, "status.expectedMachines")
-    if machines is None and (workers := (selector.get("matchLabels") or {}).get(DEPLOYMENT_NAME)):
+    if machines is None and (workers := required_labels(selector).get(DEPLOYMENT_NAME)):
         machines = value_at(_siblings(health_check, scope, WORKERS).get(workers), "spec.replicas")
     is_percentage = bool(re.fullmatch(r"\d+%", str(limit))) and isinstance(machines, int) and machines > 0
     if limit in {0, "0%"} or (is_percentage and scaled(limit, machines, up=False) == 0):

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.extension import FieldPath, FileProblems, LintRules, Rule, labels_of, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.engine.documents import TWICE
@@ -66,7 +67,7 @@ def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
 
 def _wrong_app(obj: Object, path: str, scope: Scope) -> Iterator[Finding]:
     """A selector that has the release's name, such as ``team-vcluster``, as the value of ``app``."""
-    app = (value_at(obj, f"{path}.matchLabels") or {}).get("app", "")
+    app = required_labels(value_at(obj, path)).get("app", "")
     labelled = [*(pod.labels for pod in scope.pods), *map(labels_of, scope.objects("", "Service"))]
     if app.endswith("-vcluster") and not any(labels.get("app") == app for labels in labelled):
         message = f"it selects app={app}, but the pods and the Service of every vcluster have app=vcluster"
@@ -76,7 +77,7 @@ def _wrong_app(obj: Object, path: str, scope: Scope) -> Iterator[Finding]:
 
 def _selected_vcluster(obj: Object, path: str) -> dict[str, str]:
     """Returns the labels of a selector that is meant for a vcluster's control plane; empty for any other."""
-    labels = value_at(obj, f"{path}.matchLabels") or {}
+    labels = required_labels(value_at(obj, path))
     return labels if re.fullmatch(r"(.+-)?vcluster", labels.get("app", "")) else {}
 
 

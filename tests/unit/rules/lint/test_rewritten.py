@@ -25,7 +25,7 @@ from tests.unit.rules.lint.rewrites import REWRITES
 MODULES = [
     *(f"rules.lint.test_{name}" for name in ("stateful", "federation", "network_addons", "tenants")),
     *(f"rules.lint.test_{name}" for name in ("load_balancers", "other_programs", "meaning")),
-    *(f"systems.test_{name}" for name in ("argo_workflows", "tenant_operators", "nginx_ports")),
+    *(f"systems.test_{name}" for name in ("argo_workflows", "guest_rules", "tenant_operators", "nginx_ports")),
     *("systems.istio.test_istio_rules", "systems.linkerd.test_linkerd_rules", "systems.thanos.test_flags"),
     *("systems.prometheus.test_rules", "systems.prometheus.test_configuration", "systems.minio.test_images"),
     *("systems.grafana.test_dashboards", "systems.test_nginx_annotations"),
