@@ -363,11 +363,11 @@ NAMES = {
     },
     "suites.availability.database_leader_loss": {
         "DONE": "FAULT_DESCRIPTIONS",
-        "LONGEST": "LOCK_MARGIN",
+        "LONGEST": "disaster_recovery.databases.failover_trial:LOCK_MARGIN",
         "SETTLE": "RESPONSE_TIMEOUT",
         "STANDBY": "systems.postgres.failover_remedies:STANDBY",
         "SYNCHRONOUS": "systems.postgres.failover_remedies:SYNCHRONOUS",
-        "WHOLE": "REJOIN_TIMEOUT",
+        "WHOLE": "disaster_recovery.databases.failover_trial:REJOIN_TIMEOUT",
     },
     "suites.availability.database_replication": {
         "BEHIND": "MAX_REPLICATION_LAG",

@@ -131,9 +131,8 @@ def lose_replica(cluster: Cluster, judge: Judge, threshold: TrialThreshold, name
         reason = _skip_reason(service_hooks[0], single_replica)
         if not reason:
             # The result of a fail-open webhook does not apply to a fail-closed one.
-            hook, write, reason = _find_write(
-                cluster, [hook for hook in service_hooks if hook.fails == service_hooks[0].fails]
-            )
+            comparable = [hook for hook in service_hooks if hook.fails == service_hooks[0].fails]
+            hook, write, reason = _find_write(cluster, comparable)
             if write is not None:
                 target = apirehearse(cluster, write.method, write.path, write.body)
                 probes.append(ServiceProbe(Subject(hook), hook.service, target, RATE, TIMEOUT))
@@ -180,13 +179,9 @@ def _confirm_call(cluster: Cluster, hook: Hook, write: Write) -> str:
         server, count = requests_to(hook, str(cluster.client.get("/metrics")))
         return count > counts.setdefault(server, count)
 
+    goal = f"{write.method} {write.path} reaches the webhook"
     try:
-        eventually(
-            count_increased,
-            what=f"{write.method} {write.path} reaches the webhook",
-            timeout=METRIC_TIMEOUT,
-            interval=0.2,
-        )
+        eventually(count_increased, what=goal, timeout=METRIC_TIMEOUT, interval=0.2)
     except (RequestError, WaitTimeout) as error:
         return str(error)
     return ""

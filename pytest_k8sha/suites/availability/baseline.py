@@ -73,10 +73,8 @@ def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, thresho
     for service in inventory.services:
         if subject(service) not in frontends:
             judge.skip(service, NOT_PROBED)
-    with (
-        Traffic(cluster, [*frontends.values()], threshold) as traffic,
-        suppress(WaitTimeout),
-    ):  # the samples then show why
+    # After a timeout, the samples show why there are too few.
+    with Traffic(cluster, [*frontends.values()], threshold) as traffic, suppress(WaitTimeout):
         eventually(
             lambda: all(_has_enough_samples(probe) for _, probe in traffic.probes),
             what="every Service has had enough requests for a verdict",

@@ -90,12 +90,8 @@ def _crash_loop(pod: Object) -> Failure | None:
         state = container.get("state") or {}
         last = state.get("terminated") or (container.get("lastState") or {}).get("terminated")
         down = "running" not in state and not container.get("ready")
-        if (
-            down
-            and last
-            and last.get("reason") != "Unknown"
-            and container.get("restartCount", 0) >= CRASH_LOOP_RESTARTS
-        ):
+        restarts = container.get("restartCount", 0)
+        if down and last and last.get("reason") != "Unknown" and restarts >= CRASH_LOOP_RESTARTS:
             message = f"exited with exit code {last.get('exitCode')} ({last.get('reason')})"
             remedy = "fix the error in the container's log, or its command or memory limit"
             subject = f"pod {name}, container {container['name']}"
@@ -128,9 +124,8 @@ class BrokenWorkloads:
         for workload in (*inventory.scalable, *(w for w in inventory.workloads if not w.scalable)):
             pods, failure = inventory.pods_of(workload), failure_of(inventory, workload)
             ready, desired = sum(map(is_ready, pods)), _desired(workload)
-            replicas = f"{ready} of {desired} replicas are ready" + (
-                f" ({workload.counted})" if workload.counted else ""
-            )
+            counted = f" ({workload.counted})" if workload.counted else ""
+            replicas = f"{ready} of {desired} replicas are ready{counted}"
             if not workload.scalable:
                 if failure is None or failure.reason == NOT_READY:  # a node may be joining or down
                     (judge.ok if ready >= desired > 0 else judge.skip)(workload, replicas)

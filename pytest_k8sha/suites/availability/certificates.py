@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 from pytest_k8sha.rules.catalogue import Cause, check
 
@@ -45,17 +46,13 @@ def served(cluster: Cluster) -> list[Listener]:
 
 def ask(listeners: Iterable[Listener]) -> list[Answer]:
     """Performs a TLS handshake with each listener, several at a time."""
-    from concurrent.futures import ThreadPoolExecutor
 
     def handshake(listener: Listener) -> Answer:
-        return (
-            tls_handshake.ask(listener)
-            if listener.component == KUBELET
-            else tls_handshake.ask(listener, timeout=HANDSHAKE_TIMEOUT)
-        )
+        if listener.component == KUBELET:
+            return tls_handshake.ask(listener)
+        return tls_handshake.ask(listener, timeout=HANDSHAKE_TIMEOUT)
 
-    with ThreadPoolExecutor(max_workers=8) as pool:
-        return list(pool.map(handshake, listeners))
+    return parallel_map(handshake, listeners, workers=8)
 
 
 def lasting(shown: Certificate, moment: datetime, minimum: timedelta) -> tuple[bool, str]:
@@ -115,15 +112,11 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
     """
     moment, minimum = datetime.fromtimestamp(now, UTC), timedelta(seconds=left)
     for answer in answers:
-        name = f"certificate of {answer.listener}"
+        name, ref = f"certificate of {answer.listener}", ObjectRef.for_name(str(answer.listener))
         certificate = answer.certificate
         if certificate is None:
             report = judge.skip if answer.listener.component == KUBELET else judge.unsure
-            report(
-                name,
-                f"no handshake from this machine: {answer.problem}",
-                about=ObjectRef.for_name(str(answer.listener)),
-            )
+            report(name, f"no handshake from this machine: {answer.problem}", about=ref)
             continue
         valid, validity = lasting(certificate, moment, minimum)
         judge.that(
@@ -135,7 +128,7 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
             "rotateCertificates and serverTLSBootstrap), and set an alert before it expires",
             name=str(answer.listener),
             code=validity_code(certificate, moment),
-            about=ObjectRef.for_name(str(answer.listener)),
+            about=ref,
         )
     ends = [answer.certificate.ends for answer in answers if answer.certificate]
     if ends:

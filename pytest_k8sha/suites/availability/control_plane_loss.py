@@ -68,11 +68,8 @@ def api_servers(bench: LossMeasurement) -> None:
     """Fails each API server once (killed, frozen or cut off from its etcd, in rotation), then restarts one."""
     count = len(control_plane.endpoints(bench.cluster))
     if count < 2:
-        bench.judge.bad(
-            ObjectRef.for_name("kube-apiserver"),
-            seen=f"{count} running: losing it takes the API down",
-            code=f"too-few-api-servers:{count}",
-        )
+        observation = f"{count} running: losing it takes the API down"
+        bench.judge.bad(ObjectRef.for_name("kube-apiserver"), seen=observation, code=f"too-few-api-servers:{count}")
         return
     can_cut_links = "faults:links" in bench.cluster.capabilities.known
     actions = ("kill", "freeze", "cut" if can_cut_links else "stop")

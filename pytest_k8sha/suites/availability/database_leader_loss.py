@@ -15,12 +15,7 @@ from pytest_k8sha.core.errors import K8shaError, WaitTimeout
 from pytest_k8sha.disaster_recovery.databases import failover_trial, faults
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
-from pytest_k8sha.disaster_recovery.databases.failover_trial import FAILOVER_REMEDIES as FAILOVER_REMEDIES
-from pytest_k8sha.disaster_recovery.databases.failover_trial import LOCK_MARGIN as LOCK_MARGIN
-from pytest_k8sha.disaster_recovery.databases.failover_trial import REJOIN_TIMEOUT as REJOIN_TIMEOUT
-from pytest_k8sha.disaster_recovery.databases.failover_trial import RESPONSE_TIMEOUT as RESPONSE_TIMEOUT
-from pytest_k8sha.disaster_recovery.databases.failover_trial import Case as Case
-from pytest_k8sha.disaster_recovery.databases.failover_trial import FailoverRemedies as FailoverRemedies
+from pytest_k8sha.disaster_recovery.databases.failover_trial import RESPONSE_TIMEOUT, Case
 from pytest_k8sha.disaster_recovery.databases.failover_verdict import judge_case
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.faults.chaos.engines.partition import partitioner_of

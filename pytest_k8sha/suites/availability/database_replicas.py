@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -31,16 +32,15 @@ if TYPE_CHECKING:
 CATCH_UP_TIMEOUT = 45.0
 """Seconds for a restarted replica to receive a new write after its pod is ready."""
 
+_check = partial(check, impact="disrupt", controls=CONTROLS, requires=["nodes:real"])
 
-@check(
+
+@_check(
     "AVL-DBS-005",
     "A replica of a database replicates again after its pod is restarted",
     severity="high",
-    impact="disrupt",
     why="Replication that was started by hand, or only at the first start, ends with the next restart of the pod.",
     remedy="Configure replication so that it starts with the server, and keep enough log for a replica to catch up.",
-    controls=CONTROLS,
-    requires=["nodes:real"],
     causes=[
         Cause(
             "database-replica-not-restarted", "maintenance", "{object} {stops|stop} replicating when a replica restarts"
@@ -79,24 +79,16 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         judge.unsure(database, str(error))
         return
     problems = "; ".join(f"{member}: {problem}" for member, problem in lagging.items())
-    judge.that(
-        not lagging,
-        database,
-        seen=f"{replica} was restarted; {problems or f'it had a new write after {clock.now() - started:.0f} s'}",
-        code="replication-not-restarted",
-        namespace=database.namespace,
-    )
+    observation = f"{replica} was restarted; {problems or f'it had a new write after {clock.now() - started:.0f} s'}"
+    judge.that(not lagging, database, seen=observation, code="replication-not-restarted", namespace=database.namespace)
 
 
-@check(
+@_check(
     "AVL-DBS-006",
     "The replicas of a database refuse writes",
     severity="high",
-    impact="disrupt",
     why="A write that reaches a replica exists nowhere else, and may stop replication.",
     remedy="Make every replica read-only, also for administrators.",
-    controls=CONTROLS,
-    requires=["nodes:real"],
     causes=[Cause("database-replica-writable", "loss", "{object} {has|have} a replica that accepts writes")],
 )
 def check_read_only_replicas(databases: list[Database], judge: Judge) -> None:
@@ -141,15 +133,12 @@ def _refuses(database: PodDatabase, member: str, table: str) -> bool:
     return False
 
 
-@check(
+@_check(
     "AVL-DBS-007",
     "A database's Service for writes leads to its primary, and its Service for reads leads to its replicas",
     severity="high",
-    impact="disrupt",
     why="A Service that selects a role label which nothing sets has no endpoints, although every pod is ready.",
     remedy="Let the failover mechanism label each pod with its role, and select that label.",
-    controls=CONTROLS,
-    requires=["nodes:real"],
     causes=[
         Cause(
             "database-service-wrong-member",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 
 NO_WORKLOAD = "there is no running workload in the selected namespaces"
 NAME_NAMESPACES = "deploy one, or name its namespace: `k8sha run --namespace NAME`, `pytest --k8sha-namespace NAME`"
+
+_check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
 
 
 def choose_worker(inventory: Inventory) -> str:
@@ -67,15 +70,13 @@ class DrainResult:
     """The ``blocked`` pods that a PodDisruptionBudget blocks permanently."""
 
 
-@check(
+@_check(
     "AVL-NOD-002",
     "The scheduler places no new pod on a cordoned node",
     severity="medium",
-    impact="disrupt",
     why="A node that is drained for a repair must not get new pods.",
     remedy="Leave the placement of pods to the scheduler, and remove tolerations of node.kubernetes.io/unschedulable "
     "from all pods but those of DaemonSets.",
-    controls=control_sets.RECOVERY,
     requires=["nodes>=2"],
     causes=[Cause("cordon-ignored", "maintenance", "{object} got a new pod while cordoned")],
 )
@@ -88,9 +89,8 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
     run's ``namespace``: one before the cordon, as the positive control, and one during it."""
     node = choose_worker(inventory)
     before = canary.placed(cluster, namespace, "before", near=node)
-    if not judge.control(
-        before == node, f"a pod that prefers {node} is placed there before the cordon, not on {before}"
-    ):
+    control = f"a pod that prefers {node} is placed there before the cordon, not on {before}"
+    if not judge.control(before == node, control):
         return
     with node_fault(cluster, "cordon", "cordon", [node], recover_within=60.0, accept=["foreign"]).running():
         try:
@@ -109,14 +109,12 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
     )
 
 
-@check(
+@_check(
     "AVL-SRV-002",
     "Evictions lose no request",
     severity="high",
-    impact="disrupt",
     why="Every node upgrade drains nodes, so a service that loses requests to evictions loses them often.",
     remedy=f"Set a preStop sleep and a termination grace period for in-flight requests. {ADD_REPLICAS}",
-    controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2"],
     causes=[
         Cause("requests-lost-in-eviction", "maintenance", "{object} did not get through an eviction without errors")
@@ -131,9 +129,8 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
     require_workloads(inventory)
     node = choose_worker(inventory)
     engine = NodesEngine(cluster, partly=True)
-    result = DrainResult(
-        node, threshold, Traffic(cluster, service_frontends.fronts(inventory), threshold, avoid=[node])
-    )
+    frontends = service_frontends.fronts(inventory)
+    result = DrainResult(node, threshold, Traffic(cluster, frontends, threshold, avoid=[node]))
     affected = [
         (w, names)
         for w in inventory.scalable
@@ -166,9 +163,8 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
                 what="the evicted pods have terminated and are replaced on other nodes",
             )
             for workload, _ in affected:
-                result.reasons[str(workload)] = "; ".join(
-                    sorted({p.trouble for p in recorder.last.of(workload)} - {""})
-                )
+                troubles = {pod.trouble for pod in recorder.last.of(workload) if pod.trouble}
+                result.reasons[str(workload)] = "; ".join(sorted(troubles))
         result.blocked, result.evicted, result.left = dict(engine.blocked), dict(engine.evicted), engine.left
         result.blockages = dict(engine.blockages)
         traffic.touched = {
@@ -189,17 +185,15 @@ def _elsewhere(pods: list[PodState], node: str) -> list[PodState]:
     return [pod for pod in pods if pod.node != node]
 
 
-@check(
+@_check(
     "AVL-NOD-003",
     "A drain finishes in time and respects the PodDisruptionBudgets, and every workload gets its replicas back on "
     "other nodes",
     severity="high",
-    impact="disrupt",
     why=(
         "A drain that does not finish blocks every upgrade of nodes, and a forced one ignores the PodDisruptionBudgets."
     ),
     remedy="Correct the budget that blocks evictions, or the reason why replacements do not start.",
-    controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2"],
     causes=[
         Cause("drain-fails", "maintenance", "{object} did not get through a node drain as required"),
@@ -243,13 +237,8 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
     covered = {(workload.namespace, name) for workload, names, _ in drained.moved for name in names}
     for target in drained.blocked:
         if (target.namespace, target.name) not in covered:
-            judge.bad(
-                target,
-                seen=f"it could not be evicted from {drained.node}: {_refusal(drained, target)}",
-                rule=rule,
-                remedy=_remedy(drained, [target]),
-                code="eviction-blocked",
-            )
+            description = f"it could not be evicted from {drained.node}: {_refusal(drained, target)}"
+            judge.bad(target, seen=description, rule=rule, remedy=_remedy(drained, [target]), code="eviction-blocked")
     for target, transition in drained.ended.items():
         if transition.hi is None or transition.hi > drained.threshold.within:
             observation = f"it was evicted from {drained.node}, and {transition.describe('terminated')}"

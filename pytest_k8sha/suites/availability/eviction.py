@@ -152,14 +152,9 @@ def _report_blocked(judge: Judge, workload: Workload, pod: Object, error: ApiErr
         )
         return True
     if error.status == 500 and "more than one PodDisruptionBudget" in error.message:
-        judge.bad(
-            workload,
-            seen=f"the eviction of {name} is answered with 500: {error.message}",
-            rule=_RULE,
-            remedy="only one PodDisruptionBudget may match a pod: delete the others, or make spec.selector disjoint",
-            related=selecting,
-            code="overlapping-budgets",
-        )
+        observation = f"the eviction of {name} is answered with 500: {error.message}"
+        remedy = "only one PodDisruptionBudget may match a pod: delete the others, or make spec.selector disjoint"
+        judge.bad(workload, seen=observation, rule=_RULE, remedy=remedy, related=selecting, code="overlapping-budgets")
         return True
     return False
 

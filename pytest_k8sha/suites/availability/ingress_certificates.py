@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding, Subject, ref_of
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 from pytest_k8sha.faults.probes.tls_handshake import Certificate
@@ -143,11 +144,9 @@ TLS_HOST_FINDERS: ExtensionPoint[Callable[[Cluster, Sequence[str]], Iterable[Tls
 
 def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     """Returns the hosts of ``spec.tls``. An entry without hosts covers the rule hosts that no other entry lists."""
-    spec, secrets_by_host = ingress["spec"], dict[str, list[str]]()
+    spec = ingress["spec"]
     entries = [(entry.get("hosts") or [], entry.get("secretName") or "") for entry in spec.get("tls") or []]
-    for hosts, secret in entries:
-        for host in hosts:
-            secrets_by_host.setdefault(host, []).append(secret)
+    secrets_by_host = grouped((host, secret) for hosts, secret in entries for host in hosts)
     rest = [secret for hosts, secret in entries if not hosts]
     if rest:
         secrets_by_host |= {
@@ -156,14 +155,8 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     load_balancers = value_at(ingress, "status.loadBalancer.ingress") or [{}]
     address = str(load_balancers[0].get("ip") or load_balancers[0].get("hostname") or "")
     for host, secrets in secrets_by_host.items():
-        yield TlsHost(
-            Subject(subject(ingress), ingress),
-            ingress["metadata"]["namespace"],
-            host,
-            tuple(secrets),
-            address,
-            controller,
-        )
+        name = Subject(subject(ingress), ingress)
+        yield TlsHost(name, ingress["metadata"]["namespace"], host, tuple(secrets), address, controller)
 
 
 @check(
@@ -297,13 +290,8 @@ def judged(entrance: TlsHost, sight: CertificateSources, moment: datetime, minim
         return Finding.inconclusive(entrance, observation)
     command = commands.command("kubectl describe {}", issuer.kind.lower())
     remedy = f"find the cause with `{command}`: the current certificate will not be renewed"
-    return Finding.failed(
-        entrance,
-        observation,
-        rule=f"the {issuer.kind} that {issuer.name} renews is Ready",
-        remedy=remedy,
-        code="certificate-not-ready",
-    )
+    rule = f"the {issuer.kind} that {issuer.name} renews is Ready"
+    return Finding.failed(entrance, observation, rule=rule, remedy=remedy, code="certificate-not-ready")
 
 
 def _managed_certificate(
@@ -325,9 +313,8 @@ def _check_validity(
     if isinstance(certificate, str):
         valid, validity, code = False, certificate, "missing-reference-grant" if tls_host.problem else "no-certificate"
     else:
-        code = (
-            "certificate-expires-soon" if certificate.begins <= moment < certificate.ends else "certificate-not-valid"
-        )
+        is_current = certificate.begins <= moment < certificate.ends
+        code = "certificate-expires-soon" if is_current else "certificate-not-valid"
         valid, validity = lasting(certificate, moment, minimum)
         if not valid and managed and (issuer := _issuer_of(managed)).renews_in_time(managed, certificate, moment):
             valid, validity = True, f"{validity}, and {issuer.name} renews it in time"
@@ -353,9 +340,8 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
     if tls_host.problem:
         return tls_host.problem
     host = tls_host.host
-    presented = (
-        sources.shown.get((tls_host.endpoint, host)) if host else None
-    )  # other hosts get the default certificate
+    # Other hosts get the default certificate.
+    presented = sources.shown.get((tls_host.endpoint, host)) if host else None
     if presented and presented.is_for(host):
         return presented
     if not tls_host.serves_secrets:
@@ -369,14 +355,8 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
             f"{observation}, and its controller ({name}) is not known to take its certificate from the Secret"
         )
     certificates = [sources.held(*key) for key in tls_host.secret_keys]
-    matching = next(
-        (
-            certificate
-            for certificate in certificates
-            if isinstance(certificate, Certificate) and certificate.is_for(host)
-        ),
-        None,
-    )
+    readable = (certificate for certificate in certificates if isinstance(certificate, Certificate))
+    matching = next((certificate for certificate in readable if certificate.is_for(host)), None)
     if matching and presented:
         raise Inconclusive(
             f"{tls_host.address} presents a certificate for {_hosts(presented)}, and the Secret has one for the host: "

@@ -10,6 +10,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
+from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.faults.probes.node_ports import address_of
@@ -40,7 +42,7 @@ class Finder(Protocol):
 
 def find_by_annotation(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001 - a `Finder`
     """Finds the Service by the annotation of the IngressClass."""
-    service_name = (kind["metadata"].get("annotations") or {}).get(SERVICE, "")
+    service_name = annotations_of(kind).get(SERVICE, "")
     return next((s for s in services if f"{s['metadata']['namespace']}/{s['metadata']['name']}" == service_name), None)
 
 
@@ -55,9 +57,7 @@ def find_by_labels(services: Sequence[Object], ingress: Object, kind: Object) ->
     controller = str(kind["spec"].get("controller", ""))
     labels = next((c.service_labels for c in INGRESS_CONTROLLERS if controller.startswith(c.controller)), "")
     chart_labels = dict(label.split("=") for label in labels.split(",")) if labels else {}
-    matching = [
-        s for s in services if chart_labels and chart_labels.items() <= (s["metadata"].get("labels") or {}).items()
-    ]
+    matching = [service for service in services if covers(chart_labels, labels_of(service))]
     exposed = [s for s in matching if s["spec"].get("type") in {"LoadBalancer", "NodePort"}]
     # A chart may create other Services with the same labels, such as Kong Manager.
     web = [s for s in exposed if any(port.get("port") in {80, 443} for port in s["spec"].get("ports") or [])]
@@ -129,7 +129,7 @@ def _target(cluster: Cluster, inventory: Inventory, ingress: Object, service: Ob
     address = address_of(cluster, service, inventory.nodes, (), port)
     if address is None:
         raise Inconclusive(f"{subject(service)} cannot be reached from this machine")
-    path = (ingress["metadata"].get("annotations") or {}).get(PATH, path)
+    path = annotations_of(ingress).get(PATH, path)
     return Target(f"{scheme}://{address[0]}:{address[1]}{path}", headers={"Host": host} if host else {}, verify=False)
 
 

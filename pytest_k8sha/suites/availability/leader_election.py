@@ -92,12 +92,9 @@ def candidates(
         lease, holder = leases[name], _holder(leases[name])
         running = faults.running(name)
         if lease is None or not holder:
-            judge.bad(
-                ObjectRef.for_name(name),
-                seen=f"{len(running)} running, but no Lease kube-system/{name} names a leader",
-                remedy=f"start {name} with --leader-elect=true on each member",
-                code="no-leader-lease",
-            )
+            observation = f"{len(running)} running, but no Lease kube-system/{name} names a leader"
+            remedy = f"start {name} with --leader-elect=true on each member"
+            judge.bad(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="no-leader-lease")
         elif len(running) < 2:
             judge.bad(
                 ObjectRef.for_name(name),
@@ -335,16 +332,9 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
                 leader.lo = max(0.0, requested - leader.ended[1])
         return all(leader.after for leader in leaders)
 
-    try:
-        eventually(
-            all_replaced,
-            what="other instances take over",
-            timeout=max(leader.allowed for leader in leaders) + _WAIT_MARGIN,
-            interval=_POLL_INTERVAL,
-            growth=1.0,
-        )
-    except WaitTimeout:
-        return
+    timeout = max(leader.allowed for leader in leaders) + _WAIT_MARGIN
+    with suppress(WaitTimeout):
+        eventually(all_replaced, what="other instances take over", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
 
 def _judge(judge: Judge, leader: LeaderChange) -> None:
@@ -357,13 +347,9 @@ def _judge(judge: Judge, leader: LeaderChange) -> None:
         observation = f"{leader.before} was {fault}, and no other instance took over within {leader.lo:.1f} s"
     duration = Interval(leader.lo, max(leader.lo, leader.hi) if leader.after else math.inf)
     measure = f"{leader.name} {fault}, and replaced after"
+    subject = Subject(ObjectRef.for_name(leader.name))
     MeasuredDuration(
-        Subject(ObjectRef.for_name(leader.name)),
-        f"the leading {leader.name} is {fault}",
-        duration,
-        "takeover",
-        leader.allowed,
-        measure,
+        subject, f"the leading {leader.name} is {fault}", duration, "takeover", leader.allowed, measure
     ).judge(
         judge,
         seen=observation,

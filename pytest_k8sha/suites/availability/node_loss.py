@@ -104,9 +104,8 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
         raise NotEvaluated("there is no StatefulSet, so the loss of a node cannot duplicate a pod's identity")
     with_stateful = {pod["spec"].get("nodeName") for stateful_set in sets for pod in inventory.pods_of(stateful_set)}
     without_stateful = {node["metadata"]["name"] for node in inventory.nodes} - with_stateful
-    return failure_domains.choose(
-        inventory, but=without_stateful | failure_domains.control_planes(inventory.nodes)
-    ).name
+    excluded = without_stateful | failure_domains.control_planes(inventory.nodes)
+    return failure_domains.choose(inventory, but=excluded).name
 
 
 @check(

@@ -80,11 +80,8 @@ def agents(cluster: Cluster) -> dict[str, list[Object]]:
     pods_by_node: dict[str, list[Object]] = {}
     for pod in cluster.resource("v1", "Pod").list():
         owners = [o["name"] for o in pod["metadata"].get("ownerReferences") or [] if o.get("kind") == "DaemonSet"]
-        if (
-            pod["spec"].get("hostNetwork")
-            and is_serving(pod)
-            and any(name.startswith(AGENT_PREFIXES) for name in owners)
-        ):
+        is_agent = any(name.startswith(AGENT_PREFIXES) for name in owners)
+        if is_agent and pod["spec"].get("hostNetwork") and is_serving(pod):
             pods_by_node.setdefault(pod["spec"]["nodeName"], []).append(pod)
     return pods_by_node
 
@@ -230,9 +227,8 @@ def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, thre
     keep_alive.judge(judge, f"a connection to node {name} that was there", name=f"{ref} (keep-alive)", about=ref)
     for subject, probe in cross_node.items():
         probe.judge(judge, subject, about=ref)
-    _judge_policy(
-        judge, Subject(f"a NetworkPolicy on node {name}", ref), denied_probe, enforced_at, removed_at, name=str(ref)
-    )
+    policy = Subject(f"a NetworkPolicy on node {name}", ref)
+    _judge_policy(judge, policy, denied_probe, enforced_at, removed_at, name=str(ref))
 
 
 def _probe(cluster: Cluster, target: Target, threshold: TrialThreshold) -> Probe:

@@ -34,6 +34,8 @@ if TYPE_CHECKING:
 _LIVENESS_DELAY = 3.0
 """Seconds to wait after a thaw, in case a liveness probe that has already failed kills the container."""
 
+_check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
+
 
 @dataclass(eq=False)
 class PodTarget:
@@ -54,13 +56,10 @@ class PodTarget:
     def whole(self, frame: ClusterState, action: str) -> bool:
         """Returns whether all replicas are ready again, not counting the pod or container from before the fault."""
         ready_pods = {pod.uid: pod for pod in frame.ready(self.workload)}
-        survivor = ready_pods.get(self.pod.uid) if self.pod is not None else None
-        if (
-            self.pod is not None
-            and survivor is not None
-            and (action == "delete" or survivor.restarts <= self.pod.restarts)
-        ):
-            return False
+        if self.pod is not None:
+            survivor = ready_pods.get(self.pod.uid)
+            if survivor is not None and (action == "delete" or survivor.restarts <= self.pod.restarts):
+                return False
         return len(ready_pods) >= self.workload.replicas
 
 
@@ -104,14 +103,12 @@ def confirmed_targets(judge: Judge, selected: Sequence[PodTarget], targets: Iter
     return confirmed
 
 
-@check(
+@_check(
     "AVL-SRV-003",
     "A deleted pod is replaced in time, and users lose no request",
     severity="high",
-    impact="disrupt",
     why="Autoscalers, evictions and operators delete pods every day.",
     remedy=f"Set a preStop sleep and a termination grace period for in-flight requests. {ADD_REPLICAS}",
-    controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("requests-lost-with-pod")],
 )
@@ -121,14 +118,12 @@ def check_pod_deletion(
     remove(cluster, judge, present, demands["delete"])
 
 
-@check(
+@_check(
     "AVL-SRV-005",
     "A killed container runs again in time, and requests fail only for a moment",
     severity="medium",
-    impact="disrupt",
     why="A process that crashes or runs out of memory should cost a few requests, not the service.",
     remedy=f"Set a short readiness probe period, so that the failed pod leaves the Service quickly. {ADD_REPLICAS}",
-    controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[Cause("requests-lost-with-pod")],
 )
@@ -176,9 +171,8 @@ def remove(
 def answering_pod(frame: ClusterState, front: service_frontends.ServiceFrontend, probe: Probe) -> tuple[str, str]:
     """Returns the instance name in the last response and the matching pod, or empty strings if there is none."""
     instance = next((s.instance for s in reversed(probe.samples()) if s.ok), "")
-    return instance, next(
-        (p.name for p in frame.ready(front.workload) if instance and instance in {p.name, p.address}), ""
-    )
+    matching = (pod.name for pod in frame.ready(front.workload) if instance and instance in {pod.name, pod.address})
+    return instance, next(matching, "")
 
 
 def _target_affine_pod(judge: Judge, traffic: Traffic, state: ClusterState, targets: Sequence[PodTarget]) -> None:
@@ -230,15 +224,13 @@ def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Itera
             judge.unsure(workload, "it has no ready pod to stop")
 
 
-@check(
+@_check(
     "AVL-PRB-003",
     "A pod that does not answer leaves its Service in time, and comes back without a restart",
     severity="high",
-    impact="disrupt",
     why="A pod that hangs and stays in its Service leaves its share of the requests without an answer.",
     remedy="Give the container that serves requests a readinessProbe that sends it one, and a livenessProbe that "
     "fails later.",
-    controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[
         Cause("unready-pod-gets-requests", "maintenance", "{object} did not handle a pod that stopped responding"),

@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
@@ -164,9 +165,8 @@ class Rescheduling:
         recover, steady = experiment.report.phase("recover"), experiment.report.phase("steady after")
         for domain, judge in self._judges.items():
             if recover.ok and steady.ok:
-                judge.measure(
-                    f"{domain.sort} back after its loss", round((steady.ended or 0.0) - recover.began, 2), "s"
-                )
+                seconds = (steady.ended or 0.0) - recover.began
+                judge.measure(f"{domain.sort} back after its loss", round(seconds, 2), "s")
             else:
                 judge.unsure(domain, f"it did not come back: {(steady if recover.ok else recover).said}")
         _await_replicas(self._loss.cluster, self._loss.inventory, [s.workload for s in self._subjects if s.workload])
@@ -294,14 +294,9 @@ class _Loss:
         self.inventory.pods, self.inventory.replica_sets = pods, replica_sets
         for subject in workloads:
             workload_pods = self._pods_of(subject, pods)
-            lost = [
-                p for p in workload_pods if p["metadata"]["name"] in subject.names and stands_on(p, self.place.nodes)
-            ]
-            ready = [
-                p
-                for p in workload_pods
-                if p["spec"].get("nodeName") and not stands_on(p, self.place.nodes) and is_ready(p)
-            ]
+            lost = [p for p in workload_pods if name_of(p) in subject.names and stands_on(p, self.place.nodes)]
+            elsewhere = [p for p in workload_pods if p["spec"].get("nodeName") and not stands_on(p, self.place.nodes)]
+            ready = [p for p in elsewhere if is_ready(p)]
             subject.least = min(subject.least, len(ready))
             subject.evicted.look(so=all(p["metadata"].get("deletionTimestamp") for p in lost), **times)
             subject.replaced.look(so=subject.gone and len(ready) >= subject.wanted, **times)
@@ -310,17 +305,10 @@ class _Loss:
     def _pods_of(self, subject: AffectedWorkload, pods: list[dict[str, Any]]) -> list[dict[str, Any]]:
         if subject.workload is None:
             return [
-                p
-                for p in pods
-                if p["metadata"].get("namespace") == self.namespace
-                and canary.LABEL in (p["metadata"].get("labels") or {})
+                p for p in pods if p["metadata"].get("namespace") == self.namespace and canary.LABEL in labels_of(p)
             ]
-        names = {p["metadata"]["name"] for p in self.inventory.pods_of(subject.workload)} | subject.names
-        return [
-            p
-            for p in pods
-            if p["metadata"].get("namespace") == subject.workload.namespace and p["metadata"]["name"] in names
-        ]
+        names = {name_of(p) for p in self.inventory.pods_of(subject.workload)} | subject.names
+        return [p for p in pods if p["metadata"].get("namespace") == subject.workload.namespace and name_of(p) in names]
 
     def _judge(self, subject: AffectedWorkload) -> None:
         judge, where = self.judge, f"its pod on {self.place}"

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
-from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import failure_domains
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
@@ -29,17 +29,17 @@ if TYPE_CHECKING:
 
 CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domains.choose_zone}
 
+_check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
 
-@check(
+
+@_check(
     "AVL-NOD-004",
     "Requests are answered while a zone is lost, or a node in a cluster without zones",
     severity="critical",
-    impact="disrupt",
     why=(
         "Cloud providers lose whole zones, and a service with all replicas in one zone is down until that zone is back."
     ),
     remedy=f"{ADD_REPLICAS} Spread them over zones with a required topologySpreadConstraint.",
-    controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
 )
@@ -54,14 +54,12 @@ def check_zone_outage(
     power_losses.judge_requests(cluster, judge, namespace, present, demands["zone"])
 
 
-@check(
+@_check(
     "AVL-NOD-001",
     "The pods of a lost node are evicted and replaced in time",
     severity="high",
-    impact="disrupt",
     why="A pod that stays bound to a lost node is missing capacity until an operator notices.",
     remedy="Give tolerations a key or tolerationSeconds, and keep nodes available for the replacement pods.",
-    controls=control_sets.RECOVERY,
     requires=["faults:heartbeat", "nodes>=2"],
     causes=[Cause("pods-not-replaced")],
 )
@@ -71,17 +69,15 @@ def check_node_rescheduling(
     power_losses.judge_replacement("AVL-NOD-001", cluster, judge, namespace, present)
 
 
-@check(
+@_check(
     "AVL-ZON-001",
     "The pods of a lost zone are evicted, and replaced in the other zones",
     severity="high",
-    impact="disrupt",
     why="Until the pods are replaced, the other zones carry the load with fewer replicas, and the next failure is "
     "an outage.",
     remedy=(
         "Spread replicas over zones with nodeTaintsPolicy: Honor, and keep capacity for the replicas of a lost zone."
     ),
-    controls=control_sets.RECOVERY,
     requires=["faults:heartbeat", "zones>=2"],
     causes=[
         Cause("pods-not-replaced"),
@@ -129,9 +125,7 @@ class PowerLosses:
             judge.timelines += result.timelines
             judge.tables |= result.tables
             judge.findings += [
-                replace(f, rule=f.rule or judge.rule, remedy=f.remedy or judge.remedy)
-                if f.verdict is Verdict.FAILED
-                else f
+                replace(f, rule=f.rule or judge.rule, remedy=f.remedy or judge.remedy) if f.is_failed else f
                 for f in result.findings
             ]
             return
@@ -147,9 +141,8 @@ class PowerLosses:
         sharing = {}
         for check_id in CHOOSERS:
             with suppress(Inconclusive):
-                if (cluster.name, check_id) in self._pending and (
-                    domain := _domain(check_id, inventory)
-                ).nodes == nodes:
+                is_pending = (cluster.name, check_id) in self._pending
+                if is_pending and (domain := _domain(check_id, inventory)).nodes == nodes:
                     sharing[check_id] = domain, Judge()
         return sharing
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.change.states import Rehearsal
     from pytest_k8sha.whatif.selection import WhatIf
 
-_check = partial(check, severity="high", impact="observe", controls=REDUNDANCY)
+_check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")
 
 
 def rehearse(cluster: Cluster, whatif: WhatIf) -> Rehearsal:
@@ -42,7 +42,6 @@ def _journal(cluster: Cluster) -> Journal:
     remedy="Correct the manifest. Keep the value of an immutable field, or give a Job, ConfigMap or Secret a new name. "
     "Do not rename a StatefulSet or claim: it would start with empty volumes.",
     causes=[Cause("change-rejected", "maintenance", "The API server rejects the change to {object}")],
-    on_copy="rehearsal",
 )
 def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     """Applies each manifest to a copy. Changes that depend on operators or webhooks are inconclusive."""
@@ -55,7 +54,6 @@ def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     why="A selector that matches fewer pods sends all traffic to them, although every pod stays healthy.",
     remedy="Make the selector and target ports match the pods. Roll out a new pod label before a Service selects it.",
     causes=[Cause("change-drops-endpoints", "maintenance", "{object} {loses|lose} most endpoints with the change")],
-    on_copy="rehearsal",
 )
 def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     """Counts the ready pods behind each Service before and after the change."""
@@ -72,7 +70,6 @@ def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     remedy="Restore the object or its owner in the manifests. If it is deployed from other manifests, pass --base DIR. "
     "If the deletion is intended, back up its data and record it with `k8sha accept`.",
     causes=[Cause("change-deletes", "maintenance", "The change deletes {object}")],
-    on_copy="rehearsal",
 )
 def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     """Lists the objects that pruning deletes, with their dependents."""
@@ -87,7 +84,6 @@ def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     why="The API server accepts a workload whose pods cannot start, or start only by preempting other pods.",
     remedy="Do not deploy the change as it is. Each finding has the remedy for its cause.",
     causes=[Cause("change-stops-pods", "maintenance", "The change keeps pods of {object} from running")],
-    on_copy="rehearsal",
 )
 def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
     """Lets the controllers and the scheduler of a copy roll the change out."""
@@ -106,7 +102,6 @@ def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
         Cause("change-closes-network", "maintenance", "The change blocks connections to {object}"),
         Cause("change-opens-network", "exposed", "The change opens {object} to another team", code="newly-reachable"),
     ],
-    on_copy="rehearsal",
 )
 def judge_connections(judge: Judge, rehearsal: Rehearsal, namespace_teams: Mapping[str, str]) -> None:
     """Evaluates the network policies between workloads before and after the change. No packets are sent."""
@@ -129,7 +124,6 @@ def judge_connections(judge: Judge, rehearsal: Rehearsal, namespace_teams: Mappi
             code="blocks-drain",
         ),
     ],
-    on_copy="rehearsal",
 )
 def judge_resilience(judge: Judge, rehearsal: Rehearsal, cluster: Cluster) -> None:
     """Loses each zone and drains all nodes, on copies from before and after the change."""

@@ -25,6 +25,7 @@ _check = partial(
     impact="observe",
     remedy="Each finding names what keeps the pods from being evicted or replaced.",
     controls=REDUNDANCY,
+    on_copy="rehearsal",
 )
 _COLOCATED = "replicas-colocated"
 _OF_LOSSES = Cause("too-few-nodes", code="too-few-nodes"), Cause("control-plane-lost", code="control-plane")
@@ -66,7 +67,6 @@ class Sweeps:
         Cause("replicas-in-one-zone", code=_COLOCATED),
         *_OF_LOSSES,
     ],
-    on_copy="rehearsal",
 )
 def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each zone of a copy in turn, and lets the scheduler place the replacements."""
@@ -84,7 +84,6 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     "Workloads recover from the loss of any node",
     why="A pod that fits on no other node runs without a symptom until its node fails.",
     causes=[Cause("lost-with-node"), Cause("replicas-colocated", code=_COLOCATED), *_OF_LOSSES],
-    on_copy="rehearsal",
 )
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each node of a copy in turn. Nodes with the same labels, taints, size and pods share one trial."""
@@ -97,7 +96,6 @@ def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     why="An upgrade replaces every pod. It stops at a budget that allows no eviction, and it takes down a workload "
     "whose new pods cannot run.",
     causes=[Cause("lost-in-upgrade"), *_OF_DRAINS, Cause("too-few-nodes", code="too-few-nodes")],
-    on_copy="rehearsal",
 )
 def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Cordons, drains and uncordons each node of a copy, without a surge node."""
@@ -114,7 +112,6 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
         *_OF_DRAINS,
         *_OF_LOSSES,
     ],
-    on_copy="rehearsal",
 )
 def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Sequence[str]) -> None:
     """Rehearses each ``--lose`` and ``--drain`` separately. Drained nodes stay cordoned."""

@@ -98,10 +98,8 @@ def lose_replicas(
         sequences = [sequence for sequence in pending if sequence.whole(cluster, turn)]
         for sequence in pending:
             if sequence not in sequences:
-                judge.unsure(
-                    sequence.asked.subject,
-                    f"{subject(sequence.asked.service)} has not recovered, so no more pods are stopped",
-                )
+                reason = f"{subject(sequence.asked.service)} has not recovered, so no more pods are stopped"
+                judge.unsure(sequence.asked.subject, reason)
         if sequences:
             _lose(cluster, judge, sequences, turn, threshold, loss)
 
@@ -132,9 +130,8 @@ def _lose(
         if not running:
             return
         measurement.await_baseline()
-        removal = Experiment(
-            cluster, loss.order([sequence.pods[turn] for sequence, _ in running], threshold), PodsEngine(cluster)
-        )
+        pods = [sequence.pods[turn] for sequence, _ in running]
+        removal = Experiment(cluster, loss.order(pods, threshold), PodsEngine(cluster))
         with measurement.during(f"a replica is lost ({loss.action})", removal.judged(judge)) as live:
             with suppress(WaitTimeout):  # the experiment reports it if the steady state does not return
                 eventually(
@@ -149,12 +146,8 @@ def _lose(
     hit = {target.uid for target in removal.report.targets}
     for sequence, probe in running:
         if sequence.pods[turn]["metadata"]["uid"] in hit:
-            probe.judge(
-                judge,
-                f"{sequence.asked.subject} without pod {turn + 1} of {len(sequence.pods)}",
-                name=str(sequence.asked.subject),
-                about=ref_of(sequence.asked.subject),
-            )
+            description = f"{sequence.asked.subject} without pod {turn + 1} of {len(sequence.pods)}"
+            probe.judge(judge, description, name=str(sequence.asked.subject), about=ref_of(sequence.asked.subject))
         else:
             judge.unsure(sequence.asked.subject, f"the pod of {subject(sequence.asked.service)} was already gone")
 

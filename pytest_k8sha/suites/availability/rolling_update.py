@@ -154,12 +154,8 @@ def _judge_stalled(judge: Judge, rollout: Rollout, states: Sequence[ClusterState
 def _judge_completion(judge: Judge, rollout: Rollout, action: str, threshold: TrialThreshold) -> None:
     rule = f"an update or a rollback completes within {threshold.within:g} s ({threshold.source})"
     if rollout.ended is None:
-        judge.bad(
-            rollout.workload,
-            seen=f"the {action} was not complete after {rollout.seconds:.0f} s: {rollout.why}",
-            rule=rule,
-            code=f"rollout-timeout:{action}",
-        )
+        observation = f"the {action} was not complete after {rollout.seconds:.0f} s: {rollout.why}"
+        judge.bad(rollout.workload, seen=observation, rule=rule, code=f"rollout-timeout:{action}")
         return
     judge.measure(f"{action} of {rollout.workload}", round(rollout.seconds, 2), "s")
     judge.ok(rollout.workload, f"the {action} took {rollout.seconds:.1f} s")

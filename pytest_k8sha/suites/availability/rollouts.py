@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
@@ -86,9 +86,8 @@ class RolloutManager:
         for workload in self.workloads:
             path, rollback_patch = self._path(workload), _restart_patch(workload.annotations.get(STAMP))
             entry_id = undo.begin(self._cluster, str(workload), [Undo("PATCH", path, rollback_patch, STRATEGIC)])
-            started += self._change(
-                recorder, workload, _restart_patch(stamp), entry_id, partial(self._patch, path, rollback_patch)
-            )
+            roll_back = partial(self._patch, path, rollback_patch)
+            started += self._change(recorder, workload, _restart_patch(stamp), entry_id, roll_back)
         return started
 
     def roll_out_unpullable_image(self, recorder: StateRecorder) -> list[Rollout]:
@@ -96,17 +95,11 @@ class RolloutManager:
         started: list[Rollout] = []
         for workload in self.workloads:
             deployment = {"name": workload.name, "namespace": workload.namespace}
-            current = Workload(
-                self._cluster.resource("apps/v1", "Deployment").get(**deployment)
-            )  # there may be a newer release
+            # There may be a newer release.
+            current = Workload(self._cluster.resource("apps/v1", "Deployment").get(**deployment))
             entry_id = undo.begin(self._cluster, str(workload), way={"of": IMAGES, **deployment})
-            started += self._change(
-                recorder,
-                workload,
-                _unpullable_patch(current),
-                entry_id,
-                partial(remove_init_container, self._cluster, deployment),
-            )
+            roll_back = partial(remove_init_container, self._cluster, deployment)
+            started += self._change(recorder, workload, _unpullable_patch(current), entry_id, roll_back)
         return started
 
     def _change(
@@ -158,18 +151,15 @@ class RolloutManager:
             current = recorder.last
             for rollout in waiting:
                 if rollout.ended is None:
-                    obj = self._cluster.resource("apps/v1", rollout.workload.kind).get(
-                        rollout.workload.name, rollout.workload.namespace
-                    )
+                    workload = rollout.workload
+                    obj = self._cluster.resource("apps/v1", workload.kind).get(workload.name, workload.namespace)
                     rollout.why = _incomplete_reason(obj, rollout, current)
                     if not rollout.why:
                         rollout.ended = clock.now()
             return all(rollout.ended is not None for rollout in waiting)
 
-        try:
+        with suppress(WaitTimeout):  # each rollout records why it is incomplete
             eventually(complete, what="the rollouts are complete", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
-        except WaitTimeout:
-            return  # each rollout records why it is incomplete
 
     def _path(self, workload: Workload) -> str:
         return self._cluster.resource("apps/v1", workload.kind).kind.path(workload.namespace, workload.name)
@@ -188,9 +178,8 @@ def _unpullable_patch(workload: Workload) -> dict[str, Any]:
     copies the first container's security context and resources, which policies and quotas already admit."""
     first = workload.containers[0]
     inherited = {key: first[key] for key in ("securityContext", "resources") if key in first}
-    order = [
-        {"name": name} for name in (INIT_CONTAINER, *_init_container_names(workload))
-    ]  # otherwise it would come last
+    # Without an order, it would come last.
+    order = [{"name": name} for name in (INIT_CONTAINER, *_init_container_names(workload))]
     pod: dict[str, Any] = {
         "$setElementOrder/initContainers": order,
         "initContainers": [{"name": INIT_CONTAINER, "image": UNPULLABLE_IMAGE, **inherited}],

@@ -6,6 +6,7 @@ An autoscaler without metrics does nothing, and only its *ScalingActive* conditi
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -142,16 +143,13 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
         return
     started_at = clock.now()
     frontends = [replace(autoscaler.front, rate=autoscaler.front.load) for autoscaler in tested]
+
+    def has_risen(autoscaler: Scaled) -> bool:
+        return _record(autoscaler, autoscaler.risen, started_at, so=autoscaler.replicas > autoscaler.before)
+
     with Traffic(cluster, frontends, replace(threshold, objective_text="")) as traffic:
         reached = {str(frontend) for frontend, _ in traffic.probes}
-        _poll_until(
-            cluster,
-            tested,
-            lambda autoscaler: _record(
-                autoscaler, autoscaler.risen, started_at, so=autoscaler.replicas > autoscaler.before
-            ),
-            threshold.within,
-        )
+        _poll_until(cluster, tested, has_risen, threshold.within)
     traffic.judge_open(judge)
     tested = [autoscaler for autoscaler in tested if str(autoscaler.front) in reached]
     ended, scaled_up = clock.now(), [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
@@ -210,15 +208,12 @@ def _poll_until(
     def poll() -> bool:
         for autoscaler in autoscalers:
             autoscaler.look(cluster)
-        reached = [
-            condition(autoscaler) for autoscaler in autoscalers
-        ]  # no short circuit: each call records its result
+        # No short circuit: each call records its result.
+        reached = [condition(autoscaler) for autoscaler in autoscalers]
         return all(reached)
 
-    try:
+    with suppress(WaitTimeout):  # each autoscaler is reported individually
         eventually(poll, what="the autoscalers have scaled", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
-    except WaitTimeout:
-        return  # each autoscaler is reported individually
 
 
 def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *, so: bool) -> bool:

@@ -75,10 +75,8 @@ def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, th
     """
     frontends: dict[str, ServiceFrontend] = {}
     for frontend in service_frontends.fronts(inventory):
-        if frontend.sticky:
-            frontends.setdefault(
-                str(frontend.workload), frontend
-            )  # two clients of one workload could occupy all its pods
+        if frontend.sticky:  # two clients of one workload could occupy all its pods
+            frontends.setdefault(str(frontend.workload), frontend)
     if not frontends:
         raise NotEvaluated(
             f"no Service declares session affinity: sessionAffinity: ClientIP, or the annotation "
@@ -92,10 +90,8 @@ def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, th
         ]
         sessions = [session for session in sessions if _await_responses(judge, session)]
         delete = partial(_delete_pods, cluster, judge, recorder, traffic, threshold=threshold)
-        delete(
-            [PodTarget(session.front.workload, session.others[0]) for session in sessions if session.others],
-            action="delete",
-        )
+        other_pods = [PodTarget(session.front.workload, session.others[0]) for session in sessions if session.others]
+        delete(other_pods, action="delete")
         sessions = [
             session
             for session in sessions
@@ -118,13 +114,8 @@ def _session(judge: Judge, state: ClusterState, frontend: ServiceFrontend, probe
             f"annotation {service_frontends.INSTANCE}",
         )
         return None
-    return ClientSession(
-        frontend,
-        probe,
-        affine_pod,
-        instance,
-        sorted(p.name for p in state.ready(frontend.workload) if p.name != affine_pod),
-    )
+    other_pods = sorted(p.name for p in state.ready(frontend.workload) if p.name != affine_pod)
+    return ClientSession(frontend, probe, affine_pod, instance, other_pods)
 
 
 def _await_responses(judge: Judge, session: ClientSession) -> bool:
@@ -208,10 +199,8 @@ def _judge(judge: Judge, recorder: StateRecorder, session: ClientSession, lost: 
         )
         return
     if any(sample.instance != session.said for sample in answered if ready < sample.done <= lost[0]):
-        judge.unsure(
-            session.front,
-            f"its client moved to another pod when {session.home} became unready, which no fault had caused",
-        )
+        reason = f"its client moved to another pod when {session.home} became unready, which no fault had caused"
+        judge.unsure(session.front, reason)
         return
     after = dropwhile(lambda instance: instance == session.said, [s.instance for s in answered if s.sent >= lost[1]])
     successors = list(dict.fromkeys(after))

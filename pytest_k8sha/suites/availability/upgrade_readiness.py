@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.selection import WhatIf
 
-_check = partial(check, severity="high", impact="observe", controls=REDUNDANCY)
+_check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="configuration")
 
 
 def planned(
@@ -58,7 +58,6 @@ def planned(
             code="requested-api",
         ),
     ],
-    on_copy="configuration",
 )
 def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
     from pytest_k8sha.whatif.upgrade import api_usage, removed_apis
@@ -102,7 +101,6 @@ def _metrics(cluster: Cluster) -> tuple[str, str]:
             "{object} {uses|use} a volume type that the target version does not support",
         )
     ],
-    on_copy="configuration",
 )
 def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)
@@ -129,7 +127,6 @@ def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
             object="cluster",
         ),
     ],
-    on_copy="configuration",
 )
 def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
     judge.add(skew.violations(upgrade))
@@ -147,7 +144,6 @@ def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
             "{object} {selects|select} a node label that goes away in the upgrade",
         )
     ],
-    on_copy="configuration",
 )
 def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)

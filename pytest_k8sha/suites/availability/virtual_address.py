@@ -94,13 +94,8 @@ def _has_two_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Read
     seconds, holders = longest_overlap(readings)
     if seconds > HANDOVER:
         observation = f"{' and '.join(holders)} held it at the same time, for {seconds:.1f} s or more"
-        remedy = hosts.system.if_shared
-        judge.bad(
-            ObjectRef.for_name(f"virtual address {hosts.plan.address}"),
-            seen=observation,
-            remedy=remedy,
-            code="two-holders",
-        )
+        subject = ObjectRef.for_name(f"virtual address {hosts.plan.address}")
+        judge.bad(subject, seen=observation, remedy=hosts.system.if_shared, code="two-holders")
     return seconds > HANDOVER
 
 

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.transition import ObservedTransition
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -41,11 +41,7 @@ _POLL_INTERVAL = 0.1
 def defaults(cluster: Cluster) -> list[str]:
     """Returns the default StorageClasses. Raises `NotEvaluated` if there is none."""
     classes = cluster.resource("storage.k8s.io/v1", "StorageClass").list()
-    names = [
-        c["metadata"]["name"]
-        for c in classes
-        if (c["metadata"].get("annotations") or {}).get(DEFAULT_CLASS_ANNOTATION) == "true"
-    ]
+    names = [name_of(c) for c in classes if annotations_of(c).get(DEFAULT_CLASS_ANNOTATION) == "true"]
     if not names:
         raise NotEvaluated(f"cluster {cluster.name} has no default StorageClass")
     return sorted(names)
@@ -81,8 +77,7 @@ def judge_classes(cluster: Cluster, judge: Judge, namespace: str, threshold: Tri
     on different nodes if possible."""
     names = defaults(cluster)
     image = escape_pods.ensure_image(cluster)
-    with ThreadPoolExecutor(max_workers=len(names)) as pool:
-        list(pool.map(partial(_judge_class, cluster, judge, namespace, image, threshold), names))
+    parallel_map(partial(_judge_class, cluster, judge, namespace, image, threshold), names, workers=len(names))
 
 
 def _judge_class(
@@ -181,12 +176,7 @@ def _await_bound(cluster: Cluster, claim: Object, within: float) -> ObservedTran
         bound.look(so=status.get("phase") == "Bound", asked=requested, answered=clock.now() - started_at)
         return bound.hi is not None or requested > within  # a verdict needs one read after the time limit
 
+    goal = f"claim {meta['name']} is bound"
     with suppress(WaitTimeout):
-        eventually(
-            poll,
-            what=f"claim {meta['name']} is bound",
-            timeout=within + _WAIT_MARGIN,
-            interval=_POLL_INTERVAL,
-            growth=1.0,
-        )
+        eventually(poll, what=goal, timeout=within + _WAIT_MARGIN, interval=_POLL_INTERVAL, growth=1.0)
     return bound
