@@ -104,11 +104,8 @@ def _services(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpoint]:
         target = resolved.service.target
         if resolved.problem:
             consequence = "there may be further addresses" if resolved.addresses else "no address"
-            yield Endpoint(
-                f"{target.name} by {resolved.asked}",
-                resolved.service.within,
-                problem=f"{consequence}: {resolved.problem}",
-            )
+            problem = f"{consequence}: {resolved.problem}"
+            yield Endpoint(f"{target.name} by {resolved.asked}", resolved.service.within, problem=problem)
         for address in resolved.addresses:
             request = {**target.describe(), "addresses": [address]}
             endpoint = Endpoint(f"{target.name} at {address}", resolved.service.within, request)
@@ -124,8 +121,7 @@ def _services(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpoint]:
     impact="observe",
     why="An endpoint that does not answer before a failover does not answer after it.",
     remedy="Test the address that the finding names with `curl --resolve`; repair the network path, the certificate or "
-    "the "
-    "service.",
+    "the service.",
     controls=NETWORK_CONTROLS,
     causes=[Cause("endpoint-unreachable")],
 )
@@ -164,9 +160,5 @@ def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
         took, allowed = result.replies.latency, result.endpoint.within
         latencies = [reply.seconds for reply in result.replies]
         judge.measure(f"latency of {result.endpoint.name}", took, "s", min(latencies), max(latencies))
-        judge.that(
-            took <= allowed,
-            result.endpoint.ref,
-            seen=f"answers in {1000 * took:.0f} ms, {1000 * allowed:.0f} ms allowed",
-            code="latency-too-high",
-        )
+        observation = f"answers in {1000 * took:.0f} ms, {1000 * allowed:.0f} ms allowed"
+        judge.that(took <= allowed, result.endpoint.ref, seen=observation, code="latency-too-high")

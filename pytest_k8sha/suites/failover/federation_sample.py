@@ -64,18 +64,12 @@ class Sample:
         template = {"metadata": {"labels": labels}, "spec": {"securityContext": security, "containers": [container]}}
         spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
         data = {"revision": nonce("revision"), "cluster": "none"}
-        self.placement, self.objects = (
-            placement,
-            [
-                {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {**meta, "name": NOTE}, "data": data},
-                {
-                    "apiVersion": "apps/v1",
-                    "kind": "Deployment",
-                    "metadata": meta,
-                    "spec": spec if runs else spec | {"paused": True},
-                },
-            ],
-        )
+        paused = {} if runs else {"paused": True}
+        self.placement = placement
+        self.objects = [
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {**meta, "name": NOTE}, "data": data},
+            {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": meta, "spec": {**spec, **paused}},
+        ]
         if placement.importers:
             service = {"selector": labels, "ports": [{"port": 80}]}
             self.objects.append({"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": service})
@@ -131,10 +125,8 @@ class Sample:
         for name, arrival in self.wait_for_each(lacks, began).items():
             if not arrival.after.bounded:
                 raise Inconclusive(
-                    (
-                        f"the trial's workload did not start in {name}: "
-                        f"{arrival.problem or arrival.lacks}{self.reported(name)}"
-                    ),
+                    f"the trial's workload did not start in {name}: "
+                    f"{arrival.problem or arrival.lacks}{self.reported(name)}",
                     remedy="FLT-FED-001 and FLT-FED-002 judge that",
                 )
 
@@ -218,6 +210,5 @@ def outage(cluster: Cluster, plan: Plan) -> cluster_faults.Losing:
             f"k8sha cannot stop cluster {cluster.name}, which it did not create",
             remedy=f"add outages: {{{cluster.name}: {{lose: COMMAND, restore: COMMAND}}}} to the federation plan",
         )
-    return cluster_faults.experiment(
-        cluster, Member(priority=1), cluster_faults.Part("cluster", title, COMPONENTS), folder
-    )
+    part = cluster_faults.Part("cluster", title, COMPONENTS)
+    return cluster_faults.experiment(cluster, Member(priority=1), part, folder)

@@ -247,11 +247,8 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
         _judge_each(judge, sample, "a change after the hub's return", sample.difference, began, "hub-not-back")
         for name, uid in uids().items():
             if uid != before[name]:
-                judge.bad(
-                    ClusterSubject(name),
-                    seen="its Deployment was deleted during or after the outage of the hub",
-                    code="recreated",
-                )
+                observation = "its Deployment was deleted during or after the outage of the hub"
+                judge.bad(ClusterSubject(name), seen=observation, code="recreated")
 
 
 @trial(
@@ -273,14 +270,11 @@ def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
                 return sample.miscount(replicas, exporter)
             expected = {pod["status"].get("podIP") for pod in sample.ready_pods(exporter)}
             actual = _endpoints(sample, cluster)
-            is_current = len(expected) == replicas and actual == expected
+            if len(expected) == replicas and actual == expected:
+                return ""
             return (
-                ""
-                if is_current
-                else (
-                    f"its Services have {len(actual)} endpoints, of which {len(actual & expected)} are among the "
-                    f"{len(expected)} ready pods in {exporter}"
-                )
+                f"its Services have {len(actual)} endpoints, of which {len(actual & expected)} are among the "
+                f"{len(expected)} ready pods in {exporter}"
             )
 
         for step, replicas in (("export", 2), ("scale-down", 1)):

@@ -57,12 +57,8 @@ def answers(judge: Judge, fleet_state: Overview) -> None:
     judge.table(table.NAME, table.rows(fleet_state, clock.epoch()))
     judge.table(table.RIGHTS, table.rights(fleet_state))
     for status in fleet_state.sights:
-        judge.that(
-            status.answers,
-            _subject(status),
-            seen=status.failure or f"responded; its UID is {status.uid or 'unknown'}",
-            code="unreachable",
-        )
+        observation = status.failure or f"responded; its UID is {status.uid or 'unknown'}"
+        judge.that(status.answers, _subject(status), seen=observation, code="unreachable")
 
 
 @_check(
@@ -85,12 +81,8 @@ def quick(judge: Judge, fleet_state: Overview) -> None:
             judge.unsure(_subject(status), "no latency was measured")
             continue
         judge.measure(f"latency of {status.name}", delay, "s", min(status.latency), max(status.latency))
-        judge.that(
-            delay <= SLOW,
-            _subject(status),
-            seen=f"answers in {1000 * delay:.0f} ms, {1000 * SLOW:.0f} ms allowed",
-            code="high-latency",
-        )
+        observation = f"answers in {1000 * delay:.0f} ms, {1000 * SLOW:.0f} ms allowed"
+        judge.that(delay <= SLOW, _subject(status), seen=observation, code="high-latency")
 
 
 @_check(
@@ -134,11 +126,8 @@ def check_nodes(fleet_overview: Overview, judge: Judge) -> None:
 def ready(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, NODES, has_problem=lambda s: s.not_ready):
         for node, transition in status.transitional.items():
-            judge.skip(
-                f"Node {node} of {_subject(status)}",
-                f"it is not ready because it is {transition}",
-                about=ObjectRef("Node", node),
-            )
+            reason = f"it is not ready because it is {transition}"
+            judge.skip(f"Node {node} of {_subject(status)}", reason, about=ObjectRef("Node", node))
         if not status.nodes:
             judge.unsure(_subject(status), f"it has no {'ready ' if status.transitional else ''}node")
             continue
@@ -227,12 +216,8 @@ def alike(judge: Judge, fleet_state: Overview) -> None:
     for status in statuses:
         missing = overview.missing_permissions(status, statuses)
         summary = f"lacks what other contexts have: {', '.join(missing)}"
-        judge.that(
-            not missing,
-            _subject(status),
-            seen=summary if missing else "has every permission that another context has",
-            code=cause_code("missing-permission", missing),
-        )
+        observation = summary if missing else "has every permission that another context has"
+        judge.that(not missing, _subject(status), seen=observation, code=cause_code("missing-permission", missing))
 
 
 @_check(
@@ -319,12 +304,8 @@ def distinct(judge: Judge, fleet_state: Overview) -> None:
     duplicates = twins({status.name: status.uid for status in fleet_state.sights})
     for status in readable_clusters(judge, fleet_state, IDENTITY):
         other = duplicates.get(status.name)
-        judge.that(
-            other is None,
-            _subject(status),
-            seen=f"is the same cluster as {other}" if other else f"is {status.uid}",
-            code="duplicate-cluster",
-        )
+        observation = f"is the same cluster as {other}" if other else f"is {status.uid}"
+        judge.that(other is None, _subject(status), seen=observation, code="duplicate-cluster")
 
 
 def cause_code(cause: str, values: Iterable[str]) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster import drift
 from pytest_k8sha.rules import permissions
@@ -12,7 +13,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.failover.fleet import cause_code, readable_clusters
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, SetPlan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.rules.judge import Judge
@@ -73,10 +73,7 @@ def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dic
         judge.unsure(object_set, f"the override {override} matches no object")
     first = next(iter(read.objects))
     for name, objects in read.objects.items():
-        by_object: dict[Key, list[drift.Difference]] = {}
-        for difference in differences:
-            if difference.cluster == name:
-                by_object.setdefault(difference.key, []).append(difference)
+        by_object = grouped((difference.key, difference) for difference in differences if difference.cluster == name)
         for key, details in by_object.items():
             code = cause_code("object-differs", (detail.path or detail.how for detail in details))
             description = "; ".join(detail.seen for detail in details)

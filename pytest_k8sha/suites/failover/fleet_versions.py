@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
@@ -13,17 +14,16 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.rules.judge import Judge
 
+_check = partial(check, impact="observe", controls=FLEET_CONTROLS, causes=[Cause("version-skew")])
 
-@check(
+
+@_check(
     "FLT-VER-001",
     "The API servers are at most one minor version apart",
     severity="high",
-    impact="observe",
     why="A manifest that is written for one version may be refused by another when it is needed.",
     remedy="Upgrade the clusters together, and remove --emulated-version once an upgrade is complete.",
-    controls=FLEET_CONTROLS,
     clusters=2,
-    causes=[Cause("version-skew")],
 )
 def check_versions(fleet_overview: Overview, judge: Judge) -> None:
     current(judge, fleet_overview)
@@ -49,15 +49,12 @@ def current(judge: Judge, fleet_state: Overview) -> None:
         )
 
 
-@check(
+@_check(
     "FLT-VER-002",
     "Every kubelet is within the supported version skew of its API server",
     severity="high",
-    impact="observe",
     why="Outside of the supported skew it is untested whether pods start.",
     remedy="Drain and upgrade the nodes that are named, one at a time.",
-    controls=FLEET_CONTROLS,
-    causes=[Cause("version-skew")],
 )
 def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
     fitting(judge, fleet_overview)
@@ -71,9 +68,5 @@ def fitting(judge: Judge, fleet_state: Overview) -> None:
         if not versions_known and not status.misfits:
             judge.unsure(ClusterSubject(status.name), "the API server, or a kubelet, reports no version")
             continue
-        judge.that(
-            not status.misfits,
-            ClusterSubject(status.name),
-            seen=f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}",
-            code="kubelet-version-skew",
-        )
+        observation = f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}"
+        judge.that(not status.misfits, ClusterSubject(status.name), seen=observation, code="kubelet-version-skew")

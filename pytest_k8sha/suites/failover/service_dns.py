@@ -170,12 +170,8 @@ def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedNam
             if resolved.silent:
                 judge.unsure(resolved, f"no clear answer: {resolved.problem}")
             else:
-                judge.bad(
-                    resolved,
-                    seen=f"does not resolve: {resolved.problem}",
-                    name=resolved.ref.name,
-                    code="name-not-resolved",
-                )
+                observation = f"does not resolve: {resolved.problem}"
+                judge.bad(resolved, seen=observation, name=resolved.ref.name, code="name-not-resolved")
         if not resolved.addresses:
             continue
         address_list = ", ".join(resolved.addresses)
@@ -198,16 +194,16 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
     """Checks which cluster owns each address, by reading the service's object in each cluster."""
     owners: dict[str, list[str]] = {}
     allowed = resolved.service.clusters or [status.name for status in fleet_state.sights]
-    unreadable: Mapping[str, str] = {}
+    unreadable: dict[str, str] = {}
     for status in fleet_state.sights:
         if not status.answers or status.name not in fleet_state.clusters:
-            unreadable = {**unreadable, status.name: f"did not answer: {status.failure}"}
+            unreadable[status.name] = f"did not answer: {status.failure}"
             continue
         try:
             for address in addresses(fleet_state.clusters[status.name], resolved.service.object):
                 owners.setdefault(address, []).append(status.name)
         except K8shaError as error:
-            unreadable = {**unreadable, status.name: str(error)}
+            unreadable[status.name] = str(error)
     foreign = [a for a in resolved.addresses if not {*owners.get(a, ())} & {*allowed}]
     if not foreign:
         description = ", ".join(f"{a} of {' and '.join(owners[a])}" for a in resolved.addresses)
@@ -220,10 +216,8 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
         return
     unknown = [name for name in allowed if name in unreadable]
     if unknown and not any(a in owners for a in foreign):
-        judge.unsure(
-            resolved,
-            f"resolves to {', '.join(foreign)}; owner unknown, cannot read {unknown[0]}: {unreadable[unknown[0]]}",
-        )
+        reason = f"resolves to {', '.join(foreign)}; owner unknown, cannot read {unknown[0]}: {unreadable[unknown[0]]}"
+        judge.unsure(resolved, reason)
         return
     description = ", ".join(f"{a} of {' and '.join(owners.get(a, ['no cluster of the fleet']))}" for a in foreign)
     judge.bad(

@@ -129,12 +129,8 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
         judge.skip("the parts of the RTO", str(error))
     if verdict(trial.recovery(), goals.rto) is Verdict.FAILED and not trial.moved:
         no_requests = "answered no read" if trial.no_ledger else "acknowledged no write"
-        judge.bad(
-            "the mechanism",
-            seen=f"{trial.second} never took over: it {no_requests} of users",
-            name="mechanism",
-            code="no-failover",
-        )
+        observation = f"{trial.second} never took over: it {no_requests} of users"
+        judge.bad("the mechanism", seen=observation, name="mechanism", code="no-failover")
     if trial.given:
         within(
             judge,
@@ -285,13 +281,8 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
                 f"have gone unnoticed; set members.{member}.url to its direct URL",
             )
     broken = "; ".join(f"{when}{problem}" for when, part in parts.items() if (problem := _overlapping_writers(part)))
-    judge.that(
-        not broken,
-        trial.title,
-        seen=broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}",
-        name=name,
-        code="split-brain",
-    )
+    observation = broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}"
+    judge.that(not broken, trial.title, seen=observation, name=name, code="split-brain")
 
 
 @_check(

@@ -82,10 +82,8 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
         )
         return
     if trial.held < SECOND_FAULT_RATIO:
-        judge.unsure(
-            "a second failover",
-            f"the second fault lasted {trial.held:.1f} times as long as the first failover took: too short to tell",
-        )
+        reason = f"the second fault lasted {trial.held:.1f} times as long as the first failover took: too short to tell"
+        judge.unsure("a second failover", reason)
         return
     judge.ok(
         "a second failover", f"none, though the second fault lasted {trial.held:.1f} times as long as the first took"

@@ -82,10 +82,8 @@ def succeeding(judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan],
     from the plan, or from ``rpo`` if the plan sets none."""
     for plan in plans_to_check(cluster, plans, rpo):
         if not plans and DELETES.search(plan.cronjob):
-            judge.skip(
-                cronjob_of(plan),
-                "its name suggests that it deletes backups; if it creates one, list it in `applications`",
-            )
+            reason = "its name suggests that it deletes backups; if it creates one, list it in `applications`"
+            judge.skip(cronjob_of(plan), reason)
             continue
         cronjob = cluster.resource("batch/v1", "CronJob").find(plan.cronjob, plan.namespace)
         if cronjob is None:
@@ -125,36 +123,26 @@ def report(
     if ends:
         _, job, end = max(ends, key=lambda run: str(run[0]))
         if end["type"] == "Failed":
-            judge.bad(
-                subject,
-                seen=f"its last job {job['metadata']['name']} failed: {why(end)}",
-                remedy="read the log of the job's pod; a backup that fails once may have failed every day",
-                code="last-job-failed",
-            )
+            observation = f"its last job {job['metadata']['name']} failed: {why(end)}"
+            remedy = "read the log of the job's pod; a backup that fails once may have failed every day"
+            judge.bad(subject, seen=observation, remedy=remedy, code="last-job-failed")
             return
     # The server writes all timestamps in one format, so they sort as strings.
     succeeded = [job["status"].get("completionTime") or "" for _, job, end in ends if end["type"] == "Complete"]
     success = max(status.get("lastSuccessfulTime") or "", *succeeded, "")
     due = status.get("lastScheduleTime") or ""
     if due > success and not status.get("active"):
-        judge.bad(
-            subject,
-            seen=f"its run {hours(now - seconds_of(due))} ago did not succeed, and its job is gone",
-            remedy="keep failed jobs (failedJobsHistoryLimit, ttlSecondsAfterFinished), and read the log of the next",
-            code="last-job-failed",
-        )
+        observation = f"its run {hours(now - seconds_of(due))} ago did not succeed, and its job is gone"
+        remedy = "keep failed jobs (failedJobsHistoryLimit, ttlSecondsAfterFinished), and read the log of the next"
+        judge.bad(subject, seen=observation, remedy=remedy, code="last-job-failed")
         return
     age = now - seconds_of(success or cronjob["metadata"]["creationTimestamp"])
     if success and age < -MIN_SCHEDULE_INTERVAL:
         clock_problem = (
             f"its last success is {hours(-age)} in the future: a clock was wrong, which hides later failures"
         )
-        judge.bad(
-            subject,
-            seen=clock_problem,
-            remedy="synchronize the clocks with NTP, and recreate the CronJob, which keeps the wrong time",
-            code="timestamp-in-future",
-        )
+        remedy = "synchronize the clocks with NTP, and recreate the CronJob, which keeps the wrong time"
+        judge.bad(subject, seen=clock_problem, remedy=remedy, code="timestamp-in-future")
         return
     age = max(0.0, age)
     if age > plan.max_age:

@@ -68,18 +68,11 @@ def fitting(judge: Judge, bia: Bia) -> None:
                 )
     if not any(service.dependencies for service in bia.services):
         judge.skip("dependencies", "no service has dependencies")
-    judge.table(
-        "tiers",
-        [
-            {
-                "service": s.name,
-                "criticality": s.criticality,
-                "RTO": impact.rto_tier(s.rto),
-                "RPO": impact.rpo_tier(s.rpo),
-            }
-            for s in bia.services
-        ],
-    )
+    rows = [
+        {"service": s.name, "criticality": s.criticality, "RTO": impact.rto_tier(s.rto), "RPO": impact.rpo_tier(s.rpo)}
+        for s in bia.services
+    ]
+    judge.table("tiers", rows)
 
 
 @_check(
@@ -151,35 +144,18 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
         raise NotEvaluated("no restore plan names a record with a measured recovery", remedy="records: [FILE]")
     strictest = min(bia.services, key=lambda service: service.rto)
     for recovery in recoveries:
-        subject = f"{recovery.check} on {recovery.cluster}, for {strictest.name}"
-        within(
-            judge,
-            subject,
-            recovery.took,
-            strictest.rto,
-            "rehearse the recovery, or relax the objective",
-            name=f"{recovery.check} on {recovery.cluster}",
-            about=ObjectRef.for_name(f"{recovery.check} on {recovery.cluster}"),
-        )
+        name, remedy = f"{recovery.check} on {recovery.cluster}", "rehearse the recovery, or relax the objective"
+        subject, ref = f"{name}, for {strictest.name}", ObjectRef.for_name(name)
+        within(judge, subject, recovery.took, strictest.rto, remedy, name=name, about=ref)
     strictest = min(bia.services, key=lambda service: service.rpo)
     for recovery in losses:
-        subject = f"{recovery.check} on {recovery.cluster}, for {strictest.name}: writes lost"
-        within(
-            judge,
-            subject,
-            recovery.took,
-            strictest.rpo,
-            "back up or copy more often, or relax the objective",
-            name=f"{recovery.check} on {recovery.cluster}",
-            code="rpo-exceeded",
-            about=ObjectRef.for_name(f"{recovery.check} on {recovery.cluster}"),
-        )
+        name, remedy = f"{recovery.check} on {recovery.cluster}", "back up or copy more often, or relax the objective"
+        subject, ref = f"{name}, for {strictest.name}: writes lost", ObjectRef.for_name(name)
+        within(judge, subject, recovery.took, strictest.rpo, remedy, name=name, code="rpo-exceeded", about=ref)
     for quantity, measured in (("recovery time", recoveries), ("writes lost", losses)):
         if not measured:
-            judge.unsure(
-                ObjectRef.for_name(quantity),
-                "no record measures it; run a failover, or restore a snapshot that the plan names",
-            )
+            reason = "no record measures it; run a failover, or restore a snapshot that the plan names"
+            judge.unsure(ObjectRef.for_name(quantity), reason)
     if not recoveries:
         return
     count = len(recoveries)
@@ -233,13 +209,8 @@ def available(judge: Judge, bia: Bia, records: Sequence[Path], observed: float) 
             case Verdict.PASSED:
                 judge.ok(subject, comparison)
             case Verdict.FAILED:
-                judge.bad(
-                    subject,
-                    seen=comparison,
-                    remedy="recover faster, fail less often, or relax the objective",
-                    name=service.name,
-                    code="availability-too-low",
-                )
+                remedy = "recover faster, fail less often, or relax the objective"
+                judge.bad(subject, seen=comparison, remedy=remedy, name=service.name, code="availability-too-low")
             case _:
                 judge.unsure(subject, f"{comparison}: the measurement is too coarse to tell")
     judge.table(

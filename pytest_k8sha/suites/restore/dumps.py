@@ -148,15 +148,8 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
         return
     age = Judge(rule=f"the newest dump is no older than {hours(plan.max_age)}", remedy=judge.remedy)
     written, now = (Interval(time, time + 1) for time in (latest.written, latest.now))
-    check_age(
-        age,
-        _subject(plan, f": age of {path}"),
-        written,
-        now,
-        plan.max_age,
-        "find out why the job writes no new file to its claim",
-        name=str(plan),
-    )
+    remedy = "find out why the job writes no new file to its claim"
+    check_age(age, _subject(plan, f": age of {path}"), written, now, plan.max_age, remedy, name=str(plan))
     age_problems = [finding for finding in age.findings if finding.verdict is not Verdict.PASSED]
     judge.findings += age_problems
     if not age_problems:
@@ -196,23 +189,13 @@ def attempt(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDat
 def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
     """Checks that each table is in the dump, with every row that did not change while the dump was taken."""
     if trial.missing:
-        judge.bad(
-            _subject(plan),
-            seen=trial.missing,
-            rule="a backup job that succeeds leaves a backup",
-            name=str(plan),
-            code="job-left-no-dump",
-        )
+        rule = "a backup job that succeeds leaves a backup"
+        judge.bad(_subject(plan), seen=trial.missing, rule=rule, name=str(plan), code="job-left-no-dump")
         return
     if not trial.restored:
         problem = f"it holds no table. {trial.said}".strip()
-        judge.bad(
-            _subject(plan),
-            seen=problem,
-            rule="a dump holds the tables of its database",
-            name=str(plan),
-            code="dump-without-tables",
-        )
+        rule = "a dump holds the tables of its database"
+        judge.bad(_subject(plan), seen=problem, rule=rule, name=str(plan), code="dump-without-tables")
         return
     if trial.damage:
         judge.bad(_subject(plan), seen=trial.damage, name=str(plan), code="restore-errors")
@@ -224,22 +207,13 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
             continue
         before, after, restored = trial.before[table], trial.after[table], trial.restored.get(table)
         if restored is None:
-            judge.bad(
-                subject,
-                seen=f"it is not in the dump, and has {before.rows} rows. {trial.said}".strip(),
-                name=name,
-                code="table-missing",
-            )
+            observation = f"it is not in the dump, and has {before.rows} rows. {trial.said}".strip()
+            judge.bad(subject, seen=observation, name=name, code="table-missing")
         elif before.holds(after) and (before.writers, before.sample) == (after.writers, after.sample):
             shortfall = "" if restored.holds(before) else f" of {before.rows}"
             shortfall += ", with different content" if shortfall and restored.rows == before.rows else ""
-            judge.that(
-                restored.holds(before),
-                subject,
-                seen=f"{restored.rows} rows were restored{shortfall}",
-                name=name,
-                code="rows-differ",
-            )
+            observation = f"{restored.rows} rows were restored{shortfall}"
+            judge.that(restored.holds(before), subject, seen=observation, name=name, code="rows-differ")
         else:
             _report_busy(judge, subject, name, before, after, restored)
 
@@ -249,13 +223,8 @@ def _report_busy(judge: Judge, subject: str, name: str, before: Table, after: Ta
     unchanged = before.untouched(after)
     if unchanged:
         lost = restored.lacks(unchanged)
-        judge.that(
-            not lost,
-            subject,
-            seen=f"{unchanged.total() - lost} of {unchanged.total()} unchanged rows were restored",
-            name=name,
-            code="rows-differ",
-        )
+        observation = f"{unchanged.total() - lost} of {unchanged.total()} unchanged rows were restored"
+        judge.that(not lost, subject, seen=observation, name=name, code="rows-differ")
     elif before.rows and not restored.rows:
         judge.unsure(subject, "it was restored empty, and all of its rows changed during the dump")
     else:

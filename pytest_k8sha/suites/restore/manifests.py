@@ -161,12 +161,8 @@ def accepted(judge: Judge, cluster: Cluster, inspection: BackupInspection) -> No
             if error is None:
                 judge.ok(key, "accepted in a dry run")
             elif isinstance(error, NotEvaluated) or (isinstance(error, ApiError) and _is_refusal(error)):
-                judge.bad(
-                    key,
-                    seen=_describe(error),
-                    remedy="correct the field, or include the definition of the kind",
-                    code="dry-run-rejected",
-                )
+                remedy = "correct the field, or include the definition of the kind"
+                judge.bad(key, seen=_describe(error), remedy=remedy, code="dry-run-rejected")
             else:
                 judge.unsure(key, str(error))
 
@@ -225,37 +221,24 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
         raise NotEvaluated(
             f"the backup {inspection.path.name} has no metadata.json from `k8sha backup`, so its age is unknown"
         )
+    ref = ObjectRef.for_name("backup")
     uid, cluster_uid = about["cluster"]["uid"], cluster.capabilities.uid
     if uid and cluster_uid:
         origin = f"the cluster with the uid {uid}" + ("" if uid == cluster_uid else ", which is a different cluster")
+        remedy = "name a backup of this cluster"
         judge.that(
-            uid == cluster_uid,
-            "origin",
-            seen=origin,
-            remedy="name a backup of this cluster",
-            name="backup",
-            code="other-cluster",
-            about=ObjectRef.for_name("backup"),
+            uid == cluster_uid, "origin", seen=origin, remedy=remedy, name="backup", code="other-cluster", about=ref
         )
     else:
         # The UID is empty if the request for it failed.
         judge.unsure(
-            "origin",
-            f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system",
-            about=ObjectRef.for_name("backup"),
+            "origin", f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system", about=ref
         )
     times = [seconds_of(about[key]) for key in ("started", "completed")]
     # A backup takes time, so its age is an interval that reaches back to its start.
     begun = Interval(times[0], max(times))
     check_age(
-        judge,
-        "age",
-        begun,
-        control_plane.clock(cluster),
-        plan.max_age,
-        "back up more often",
-        name="backup",
-        about=ObjectRef.for_name("backup"),
+        judge, "age", begun, control_plane.clock(cluster), plan.max_age, "back up more often", name="backup", about=ref
     )
 
 
@@ -323,11 +306,7 @@ def restores(judge: Judge, inspection: BackupInspection, scratch: Cluster, objec
     restored, unlisted = backups.inventory(scratch)
     comparison = completeness.compare(inspection.good.objects, restored, unlisted)
     comparison.doubt(done.unanswered)
+    remedy = "include the object's dependencies in the backup"
     for key, refusal in done.refused.items():
-        judge.bad(
-            key,
-            seen=f"refused: {refusal}",
-            remedy="include the object's dependencies in the backup",
-            code="restore-rejected",
-        )
-    completeness.report(judge, comparison, extra_allowed=True, remedy="include the object's dependencies in the backup")
+        judge.bad(key, seen=f"refused: {refusal}", remedy=remedy, code="restore-rejected")
+    completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -13,6 +12,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.databases import comparison, dump_source, dump_stores, job_runs, scratch_pod
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import StoredDumpRestore, Table
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import BadDump, ScratchPod
@@ -76,8 +76,7 @@ def restore(
             remedy="set `claim` or `bucket` in `applications` of the restore plan",
         )
     trials = [_Trial(Judge(judge.rule, judge.remedy, namespace=plan.namespace), cluster, plan, rto) for plan in plans]
-    with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-        list(pool.map(lambda trial: trial.run(declared), trials))
+    parallel_map(lambda trial: trial.run(declared), trials, workers=MAX_PARALLEL)
     for trial in trials:
         judge.findings += trial.judge.findings
         judge.measures += trial.judge.measures
