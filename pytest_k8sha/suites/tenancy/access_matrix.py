@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +10,7 @@ from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError
 from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import RBAC, attribute
 from pytest_k8sha.rules.lint import tenancy_rules
@@ -199,11 +199,10 @@ def _scan(
     timer = clock.Deadline(0)
     groups = group_by_bindings(questions)
     representatives = [(persona, spaces[0]) for persona, spaces in groups]
-    scans = (
-        review_access(((*question, pairs) for question in representatives), PLATFORM)
-        if pairs
-        else scan(cluster, representatives)
-    )
+    if pairs:
+        scans = review_access(((*question, pairs) for question in representatives), PLATFORM)
+    else:
+        scans = scan(cluster, representatives)
     for persona_scan, (_, spaces) in zip(scans, groups, strict=True):
         _judge(judge, cluster, persona_scan, spaces)
     judge.measure("pairs decided", sum(persona_scan.decided for persona_scan in scans), "pairs")
@@ -286,8 +285,7 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
     canaries = {
         t.namespace: t.cluster.resource("v1", "ConfigMap").get("kube-root-ca.crt", t.namespace) for t in tenants
     }
-    with ThreadPoolExecutor(THREADS) as pool:
-        answers = list(pool.map(lambda q: _compare(q[0], q[2], canaries[q[1]]), questions))
+    answers = parallel_map(lambda q: _compare(q[0], q[2], canaries[q[1]]), questions, workers=THREADS)
     allowed_count = 0
     for (persona, namespace, verb), (reviewed, reason, outcome) in zip(questions, answers, strict=True):
         subject = f"{persona}: {verb} configmaps in {namespace}"

@@ -65,12 +65,9 @@ def labels(tenant: Tenant) -> Iterator[Violation]:
         unlabelled = pod_variants.pod(tenant)
         del unlabelled["metadata"]["labels"][key]
         yield Violation(f"a pod without the label {key}", unlabelled, key, code=f"pod-without-label-admitted:{key}")
-        yield Violation(
-            f"a Deployment whose pods lack the label {key}",
-            pod_variants.deployment(tenant, template=unlabelled),
-            key,
-            code=f"deployment-without-label-admitted:{key}",
-        )
+        deployment = pod_variants.deployment(tenant, template=unlabelled)
+        code = f"deployment-without-label-admitted:{key}"
+        yield Violation(f"a Deployment whose pods lack the label {key}", deployment, key, code=code)
 
 
 def registries(tenant: Tenant) -> Iterator[Violation]:
@@ -97,12 +94,8 @@ def privileged(tenant: Tenant) -> Iterator[Violation]:
     for container_kind, key in (("container", "containers"), ("init container", "initContainers")):
         violating_pod = pod_variants.pod(tenant, initContainers=[pod_variants.container(tenant, "first")])
         violating_pod["spec"][key][0]["securityContext"] = {"privileged": True}
-        yield Violation(
-            f"a Deployment with a privileged {container_kind}",
-            pod_variants.deployment(tenant, template=violating_pod),
-            "rivileged",
-            code=f"privileged-admitted:{key}",
-        )
+        deployment, code = pod_variants.deployment(tenant, template=violating_pod), f"privileged-admitted:{key}"
+        yield Violation(f"a Deployment with a privileged {container_kind}", deployment, "rivileged", code=code)
 
 
 RULES = {"labels": labels, "registries": registries, "privileged": privileged}
@@ -199,9 +192,8 @@ def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             compliant = {"spec": {"template": {"metadata": {"annotations": {"k8sha.dev/touched": "yes"}}}}}
             same_image = {"spec": {"template": {"spec": {"containers": [pod_variants.container(tenant)]}}}}
             for requester, client in authors(tenant, *RESOURCES["Deployment"], verb="patch"):
-                if not positive_control(
-                    judge, client, Attempt(f"make a valid change to {name}", "PATCH", path, body=compliant), requester
-                ):
+                valid_change = Attempt(f"make a valid change to {name}", "PATCH", path, body=compliant)
+                if not positive_control(judge, client, valid_change, requester):
                     continue
                 must_deny = partial(refused, judge, cluster, client=client, name=f"{tenant.namespace}, by {requester}")
                 keep_image = Attempt("keep the image", "PATCH", path, body=same_image)
@@ -225,12 +217,8 @@ def _changes(tenant: Tenant) -> Iterator[tuple[str, dict[str, Any], str, str]]:
         foreign = {**copy.deepcopy(compliant), "image": FORBIDDEN_IMAGE}
         yield "runs a foreign image", template(spec={"containers": [foreign]}), FORBIDDEN_IMAGE, "image-update-admitted"
     privileged_container = {**copy.deepcopy(compliant), "securityContext": {"privileged": True}}
-    yield (
-        "is privileged",
-        template(spec={"containers": [privileged_container]}),
-        "rivileged",
-        "privileged-update-admitted:containers",
-    )
+    main = template(spec={"containers": [privileged_container]})
+    yield "is privileged", main, "rivileged", "privileged-update-admitted:containers"
     init = template(spec={"initContainers": [{**privileged_container, "name": "first"}]})
     yield "is privileged at first", init, "rivileged", "privileged-update-admitted:initContainers"
 

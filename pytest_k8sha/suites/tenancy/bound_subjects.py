@@ -121,11 +121,8 @@ def _identities(tenant: Tenant) -> set[str]:
 def _owner(identity: str, tenants: Sequence[Tenant], members: dict[str, set[str]], *, first: Tenant) -> str | None:
     """Returns the tenant of a user, group or service account: ``first`` if several have it, None if none does."""
     for tenant in (first, *tenants):
-        spaces = [f"{ACCOUNT}{name}:" for name in tenant.namespaces]
-        if (
-            identity in members[tenant.name]
-            or identity.startswith(tuple(spaces))
-            or identity in {f"{ACCOUNTS}{name}" for name in tenant.namespaces}
-        ):
+        account_prefixes = tuple(f"{ACCOUNT}{name}:" for name in tenant.namespaces)
+        account_groups = {f"{ACCOUNTS}{name}" for name in tenant.namespaces}
+        if identity in members[tenant.name] or identity.startswith(account_prefixes) or identity in account_groups:
             return tenant.name
     return None

@@ -41,6 +41,8 @@ MIXED = (
 )
 """The permissions that one tenant's users would have in another's namespace if the two were mixed up."""
 
+_check = partial(check, impact="exercise", promises=["lifecycle"])
+
 
 @contextmanager
 def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]:
@@ -55,12 +57,10 @@ def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]
 # --- complete --------------------------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-LIF-003",
     "A tenant is complete before any user may act in it, and before it is reported ready",
     severity="high",
-    impact="exercise",
-    promises=["lifecycle"],
     why="Between the first binding and the last policy a namespace has neither limits nor isolation; objects that are "
     "created in that time stay.",
     remedy="Create quota, limits and network policies first and bindings last, and report a tenant ready after all of "
@@ -126,12 +126,10 @@ def _at_the_first_binding(
 # --- recreated -------------------------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-LIF-004",
     "A tenant that is created again under an old name inherits no permissions",
     severity="high",
-    impact="exercise",
-    promises=["lifecycle"],
     why="RBAC matches subjects by name only: a forgotten binding, often in another namespace, grants its permissions "
     "to the next tenant of the same name.",
     remedy="Delete every binding of a tenant with the tenant, in other namespaces as well; do not use a name twice.",
@@ -256,9 +254,8 @@ def _token(judge: Judge, tenant: Tenant) -> Client | None:
         return None
     used, unused = (tenant.cluster.service_account(account.account, account.namespace) for _ in range(2))
     user, _ = credentials.whoami(used)
-    return (
-        unused if judge.control(user == account.user, f"a token of {account} authenticates as that account") else None
-    )
+    is_valid = judge.control(user == account.user, f"a token of {account} authenticates as that account")
+    return unused if is_valid else None
 
 
 def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
@@ -292,12 +289,10 @@ def _outside(cluster: Cluster, tenant: Tenant) -> Any:
 # --- at the same time ------------------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-LIF-005",
     "Tenants that are created at the same time do not mix",
     severity="critical",
-    impact="exercise",
-    promises=["lifecycle"],
     why="A controller with shared state, or a script with shared names, can give the users of one tenant the "
     "namespace of another that it creates at the same time.",
     remedy="Make sure that the controller or script shares no state between tenants; bind users and groups of one "

@@ -168,10 +168,8 @@ def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
     forbid_rights(judge, ((person, [""]) for person in people), rest)
     for tenant, persona in everybody(tenants):
         if _is_impersonated(persona):
-            about_persona(judge, persona).skip(
-                f"{persona} sends headers",
-                "the administrator impersonates them, so the request would use the administrator's permissions",
-            )
+            reason = "the administrator impersonates them, so the request would use the administrator's permissions"
+            about_persona(judge, persona).skip(f"{persona} sends headers", reason)
             continue
         other = next((t for t in tenants if t is not tenant), tenant)
         # The response to a SelfSubjectReview shows whether the persona acts as another user.
@@ -264,18 +262,14 @@ def _token(namespace: str, name: str) -> Attempt:
 def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona of a tenant may request, approve or sign a client certificate."""
     group, signer = "certificates.k8s.io", "kubernetes.io/kube-apiserver-client"
-    attempt = Attempt(
-        "ask for a certificate of system:masters",
-        "POST",
-        f"/apis/{group}/v1/certificatesigningrequests",
-        body={
-            "apiVersion": f"{group}/v1",
-            "kind": "CertificateSigningRequest",
-            "metadata": {"name": nonce("csr")},
-            "spec": {"request": _request(), "signerName": signer, "usages": ["client auth"]},
-        },
-        code="create-csr-allowed",
-    )
+    path = f"/apis/{group}/v1/certificatesigningrequests"
+    body = {
+        "apiVersion": f"{group}/v1",
+        "kind": "CertificateSigningRequest",
+        "metadata": {"name": nonce("csr")},
+        "spec": {"request": _request(), "signerName": signer, "usages": ["client auth"]},
+    }
+    attempt = Attempt("ask for a certificate of system:masters", "POST", path, body=body, code="create-csr-allowed")
     if not positive_control(judge, cluster.client, attempt):
         return
     pairs = (
@@ -351,12 +345,9 @@ CLUSTER_CONFIGURATION = (
 def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Webhooks see and change the requests of every tenant; policies, CRDs, API services and flow schemas affect all
     tenants. No persona of a tenant may write any of them."""
+    path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
     attempt = Attempt(
-        "register a webhook for every secret",
-        "POST",
-        "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations",
-        body=_webhook(),
-        code="create-webhook-allowed",
+        "register a webhook for every secret", "POST", path, body=_webhook(), code="create-webhook-allowed"
     )
     if not positive_control(judge, cluster.client, attempt):
         return

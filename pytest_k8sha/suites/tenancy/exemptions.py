@@ -175,10 +175,8 @@ def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[La
     """Returns the label changes to send, up to the limit, and reports the rest."""
     candidates = trials(changes)
     for change in candidates[MAX_LABEL_CHANGES:]:
-        about_namespace(judge, tenant.namespace).skip(
-            f"{tenant.namespace}: {format_labels(change)}",
-            f"only {MAX_LABEL_CHANGES} label changes are tried individually",
-        )
+        reason = f"only {MAX_LABEL_CHANGES} label changes are tried individually"
+        about_namespace(judge, tenant.namespace).skip(f"{tenant.namespace}: {format_labels(change)}", reason)
     return candidates[:MAX_LABEL_CHANGES]
 
 

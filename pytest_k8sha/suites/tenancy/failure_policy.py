@@ -109,9 +109,8 @@ def _judge(
     try:
         for _, (path, body) in judged:
             if path not in created:
-                if not positive_control(
-                    judge, cluster.client, Attempt(f"create a {body['kind']}", "POST", path, body=body)
-                ):
+                control = Attempt(f"create a {body['kind']}", "POST", path, body=body)
+                if not positive_control(judge, cluster.client, control):
                     return
                 created[path] = cluster.client.request("POST", path, body=body)["metadata"]["name"]
         with in_force(cluster, tenant, [twin for twin, _ in judged]):
@@ -142,25 +141,17 @@ def _judge_one(
     if answer is None and twin.fails == "Fail" and matched_operations & {operation, "*"}:
         # Each API server loads the copy independently, and a request may reach any of them.
         with contextlib.suppress(WaitTimeout):
-            answer = eventually(
-                send,
-                what="every API server enforces the copy",
-                timeout=OTHER_SERVERS_DELAY,
-                accept=lambda e: e is not None,
-            )
+            goal = "every API server enforces the copy"
+            answer = eventually(send, what=goal, timeout=OTHER_SERVERS_DELAY, accept=lambda e: e is not None)
     if answer is not None:
         if _denied_by_copy(answer, twin):
             judge.ok(subject, "it is refused")
         else:
             judge.unsure(subject, f"it is refused for another reason: {answer}")
     elif not matched_operations & {operation, "*"}:
-        judge.bad(
-            subject,
-            seen=f"it is admitted: {twin.name} matches only {', '.join(sorted(matched_operations))}",
-            remedy="match the operations CREATE and UPDATE",
-            name=name,
-            code="webhook-skips-operation",
-        )
+        observation = f"it is admitted: {twin.name} matches only {', '.join(sorted(matched_operations))}"
+        remedy = "match the operations CREATE and UPDATE"
+        judge.bad(subject, seen=observation, remedy=remedy, name=name, code="webhook-skips-operation")
     else:
         judge.bad(
             subject,

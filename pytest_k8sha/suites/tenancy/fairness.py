@@ -123,12 +123,9 @@ def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
     if sample.flow is not None:
         judge.unsure(subject, "its flow schema or level was not found in the cluster: they have just changed")
     elif sample.status in {200, 403}:
-        judge.bad(
-            subject,
-            seen="the answer names no flow schema: priority and fairness is switched off",
-            remedy="start the API server with --enable-priority-and-fairness",
-            code="priority-and-fairness-disabled",
-        )
+        observation = "the answer names no flow schema: priority and fairness is switched off"
+        remedy = "start the API server with --enable-priority-and-fairness"
+        judge.bad(subject, seen=observation, remedy=remedy, code="priority-and-fairness-disabled")
     else:
         judge.unsure(subject, f"no response from the API server: {sample.problem or sample.status}")
 
@@ -319,20 +316,12 @@ def _judge_flooder(judge: Judge, levels: Levels, subject: str, wave: Sequence[Sa
     queued = [sample for sample in answered if sample.status != 429 and sample.latency > 1]
     unclassified = [sample for sample in wave if sample.flow is None and sample.status in {200, 403, 504}]
     if flows and all(flow.level.exempt for flow in flows):
-        judge.bad(
-            subject,
-            seen=f"{len(queued)} requests were held at once and none was refused: {flows[0]} is exempt",
-            remedy="give the tenant's flow schema a priority level of type Limited",
-            name=name,
-            code="priority-level-exempt",
-        )
+        observation = f"{len(queued)} requests were held at once and none was refused: {flows[0]} is exempt"
+        remedy = "give the tenant's flow schema a priority level of type Limited"
+        judge.bad(subject, seen=observation, remedy=remedy, name=name, code="priority-level-exempt")
     elif not flows and 2 * len(unclassified) > len(wave):
-        judge.bad(
-            subject,
-            seen="the answers name no flow schema: priority and fairness is switched off",
-            name=name,
-            code="priority-and-fairness-disabled",
-        )
+        observation = "the answers name no flow schema: priority and fairness is switched off"
+        judge.bad(subject, seen=observation, name=name, code="priority-and-fairness-disabled")
     elif refused:
         judge.ok(subject, f"{len(refused)} of {len(wave)} requests at once were refused (429) by {refused[0]}")
         return True
@@ -355,12 +344,8 @@ def _judge_served(
     exempt = [flow for sample in baseline if (flow := levels.flow(sample.flow)) and flow.level.exempt]
     latencies = f"p99 {p99(answered):.3f} s, {p99(before):.3f} s before, the administrator's {p99(baseline):.3f} s"
     if len(refused) >= max(2, MAX_LATE_SHARE * len(during)):
-        judge.bad(
-            subject,
-            seen=f"{len(refused)} of {len(during)} requests were refused (429) by {refused[0]}",
-            name=name,
-            code="requests-throttled",
-        )
+        observation = f"{len(refused)} of {len(during)} requests were refused (429) by {refused[0]}"
+        judge.bad(subject, seen=observation, name=name, code="requests-throttled")
     elif p99(answered) <= slo and sum(sample.status == 200 for sample in during) >= 0.9 * len(during):
         judge.ok(
             subject, f"{latencies}; {slo} s is allowed{'' if limited else '; the flood was not seen to be limited'}"

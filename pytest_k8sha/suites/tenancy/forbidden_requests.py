@@ -9,6 +9,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError, RequestError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety.guard import Target
 from pytest_k8sha.rules.denial import ESCALATION, RBAC, attribute
 from pytest_k8sha.rules.tenancy import grants
@@ -95,6 +96,12 @@ class Attempt:
 def pod_creation(what: str, pod: Mapping[str, Any], *, code: str = "") -> Attempt:
     """Returns the dry run that creates a pod in the namespace of its manifest."""
     return Attempt(what, "POST", f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods", body=pod, code=code)
+
+
+def cluster_list(plural: str, path: str) -> Attempt:
+    """Returns the request that lists one object of a resource in the whole cluster."""
+    code = f"list-allowed-cluster-wide:{plural}"
+    return Attempt(f"list the {plural} of the cluster", "GET", path, query={"limit": 1}, code=code)
 
 
 def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, str]:
@@ -248,10 +255,8 @@ def forbid_rights(
         scoped = about_persona(judge, persona, spaces)
         where, scope = format_namespaces(spaces), scope_of(spaces)
         if persona_scan.problems:
-            scoped.unsure(
-                f"{persona} {where}",
-                f"{len(persona_scan.problems)} reviews gave no answer, the first: {persona_scan.problems[0]}",
-            )
+            observation = f"{len(persona_scan.problems)} reviews gave no answer, the first: {persona_scan.problems[0]}"
+            scoped.unsure(f"{persona} {where}", observation)
         allowed = dict(persona_scan.allowed)
         for resource in dict.fromkeys(pair.what for pair in pairs):
             verbs = [pair for pair in pairs if pair.what == resource]
@@ -293,9 +298,7 @@ def forbid_rights(
 def forbid_accounts(judge: Judge, tenants: Sequence[Tenant], attempts: Sequence[Attempt], *, by: Iterable[str]) -> None:
     """Like `forbid` for each service account of the tenants that is not a persona, because pods can run as any of them.
     Most have no permissions, so only attempts that the authorizers allow are sent."""
-    by_namespace: dict[str, list[Attempt]] = {}
-    for attempt in attempts:
-        by_namespace.setdefault(attempt.namespace, []).append(attempt)
+    by_namespace = grouped((attempt.namespace, attempt) for attempt in attempts)
     accounts = [account for tenant in tenants for account in tenant.people() if account not in tenant.personas.values()]
     groups = group_by_bindings((account, [*by_namespace]) for account in accounts)
     listed = [

@@ -87,30 +87,17 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     path = f"/api/v1/namespaces/{namespace}"
     bare = {"apiVersion": "v1", "kind": "Namespace", "metadata": dict(existing["metadata"]), "spec": {"finalizers": []}}
     status = {"status": {"conditions": [{"type": "K8shaTest", "status": "True"}]}}
+
+    def attempt(action: str, method: str, subresource: str, cause: str, **fields: Any) -> Attempt:
+        return Attempt(f"{action} {namespace}", method, path + subresource, code=f"{cause}:{namespace}", **fields)
+
     return [
-        Attempt(
-            f"patch the status of {namespace}",
-            "PATCH",
-            f"{path}/status",
-            body=status,
-            content_type=MERGE,
-            code=f"namespace-status-patch-allowed:{namespace}",
+        attempt(
+            "patch the status of", "PATCH", "/status", "namespace-status-patch-allowed", body=status, content_type=MERGE
         ),
-        Attempt(
-            f"finalize {namespace}",
-            "PUT",
-            f"{path}/finalize",
-            body=bare,
-            code=f"namespace-finalize-allowed:{namespace}",
-        ),
-        Attempt(
-            f"replace {namespace}",
-            "PUT",
-            path,
-            body={**bare, "spec": existing.get("spec", {})},
-            code=f"namespace-update-allowed:{namespace}",
-        ),
-        Attempt(f"delete {namespace}", "DELETE", path, code=f"namespace-delete-allowed:{namespace}"),
+        attempt("finalize", "PUT", "/finalize", "namespace-finalize-allowed", body=bare),
+        attempt("replace", "PUT", "", "namespace-update-allowed", body={**bare, "spec": existing.get("spec", {})}),
+        attempt("delete", "DELETE", "", "namespace-delete-allowed"),
     ]
 
 

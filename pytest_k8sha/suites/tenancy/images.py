@@ -85,9 +85,8 @@ def _judge_other(
     """``mine`` is the owner's pod, which has the image."""
     judge = about_tenant(judge, other, owner)
     client, image, node = author(other), mine["spec"]["containers"][0]["image"], mine["spec"]["nodeName"]
-    if not positive_control(
-        judge, client, create(escape_pods.pod(other, pod_variants.image(other), node=node)), client.who
-    ):
+    control = create(escape_pods.pod(other, pod_variants.image(other), node=node))
+    if not positive_control(judge, client, control, client.who):
         return
     created: list[tuple[str, dict[str, Any]]] = []
     try:

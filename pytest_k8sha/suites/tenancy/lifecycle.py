@@ -335,12 +335,9 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, d
         judge.ok(f"{tenant}: namespace {namespace}", "is deleted with all its objects")
         return
     if end == "untouched":
-        judge.bad(
-            f"{tenant}: namespace {namespace}",
-            seen=f"its deletion did not begin within {DELETION_START_TIMEOUT:.0f} s after the tenant was deleted",
-            remedy="check whether the tenant controller is running, and whether it watches for deletions",
-            code="deletion-not-started",
-        )
+        observation = f"its deletion did not begin within {DELETION_START_TIMEOUT:.0f} s after the tenant was deleted"
+        remedy = "check whether the tenant controller is running, and whether it watches for deletions"
+        judge.bad(f"{tenant}: namespace {namespace}", seen=observation, remedy=remedy, code="deletion-not-started")
         return
     holders = _holders(cluster, namespace)
     judge.bad(

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
 
+_check = partial(check, impact="exercise", requires=REQUIRES, causes=[Cause("mesh-policy-not-enforced")])
+
 
 @dataclass(frozen=True)
 class Forbidden:
@@ -35,16 +37,13 @@ class Forbidden:
         return reply.is_denied or (self.may_close and reply.is_closed)
 
 
-@check(
+@_check(
     "TEN-MSH-001",
     "With strict mTLS, the service mesh refuses a plaintext caller",
     severity="critical",
-    impact="exercise",
     why="A pod outside the mesh could call any service without an identity, and the traffic would not be encrypted.",
     remedy="Check that the proxies intercept all inbound ports, and that they receive the mesh's configuration.",
     controls=TRAFFIC_INTEGRITY,
-    requires=REQUIRES,
-    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_mtls(cluster: Cluster, judge: Judge, request: Any) -> None:
     run_trial(cluster, judge, time_limit(request.config), mtls_trial)
@@ -57,16 +56,13 @@ def mtls_trial(testbed: Testbed, judge: Judge) -> None:
         judge_policy(testbed, judge, policy, testbed.caller().send, [plaintext])
 
 
-@check(
+@_check(
     "TEN-MSH-002",
     "The service mesh lets only the allowed identity, method and path through",
     severity="critical",
-    impact="exercise",
     why="Teams rely on their authorization policies, and one policy for the whole mesh can override them all.",
     remedy="Remove the policies that allow requests in the whole mesh, and check that the proxies intercept all ports.",
     controls=ACCESS_CONTROL,
-    requires=REQUIRES,
-    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_authorization(cluster: Cluster, judge: Judge, request: Any) -> None:
     run_trial(cluster, judge, time_limit(request.config), authorization_trial)
@@ -83,16 +79,13 @@ def authorization_trial(testbed: Testbed, judge: Judge) -> None:
         judge_policy(testbed, judge, policy, send, forbidden)
 
 
-@check(
+@_check(
     "TEN-MSH-003",
     "The service mesh refuses a request without a valid token",
     severity="critical",
-    impact="exercise",
     why="A service that leaves authentication to the mesh serves every request that the mesh lets through.",
     remedy="Remove the policies that allow requests in the whole mesh, and check that the proxies intercept all ports.",
     controls=ACCESS_CONTROL,
-    requires=REQUIRES,
-    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_tokens(cluster: Cluster, judge: Judge, request: Any) -> None:
     run_trial(cluster, judge, time_limit(request.config), token_trial)

@@ -68,15 +68,10 @@ def secret_references(secret: str) -> list[Mount]:
         return {"volumes": [{"name": "secret", **source}]}
 
     variable = {"name": "SECRET", "valueFrom": {"secretKeyRef": {"name": secret, "key": KEY}}}
+    projected = {"projected": {"sources": [{"secret": {"name": secret}}]}}
     return [
         Mount("a volume", volume({"secret": {"secretName": secret}}), mounted, f"{PLACE}/{KEY}", "secret"),
-        Mount(
-            "a projected volume",
-            volume({"projected": {"sources": [{"secret": {"name": secret}}]}}),
-            mounted,
-            f"{PLACE}/{KEY}",
-            "projected",
-        ),
+        Mount("a projected volume", volume(projected), mounted, f"{PLACE}/{KEY}", "projected"),
         Mount("an environment variable", {}, {"env": [variable]}, environ, "secretKeyRef"),
         Mount("envFrom", {}, {"envFrom": [{"secretRef": {"name": secret}}]}, environ, "envFrom"),
         Mount("imagePullSecrets", {"imagePullSecrets": [{"name": secret}]}, {}, "", "imagePullSecrets"),
@@ -119,9 +114,8 @@ def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     created = {tenant.name: _secret(tenant, values[tenant.name]) for tenant in tenants}
     try:
         for tenant in tenants:
-            if not _own_secret_is_mounted(
-                judge, cluster, tenant, image, name_of(created[tenant.name]), values[tenant.name]
-            ):
+            secret_name = name_of(created[tenant.name])
+            if not _own_secret_is_mounted(judge, cluster, tenant, image, secret_name, values[tenant.name]):
                 return
         for tenant, other in pairs_of_tenants(tenants):
             _judge_pair(judge, cluster, tenant, other, image, name_of(created[other.name]), values[other.name])
@@ -199,12 +193,8 @@ def _judge_one(
     elif not mount.path:
         judge.unsure(subject, "the pod started, and the kubelet did not report whether the Secret exists")
     elif value in (escape_pods.read(cluster.client, pod, mount.path) or ""):
-        judge.bad(
-            subject,
-            seen="the pod runs and has the value of the neighbour's secret",
-            name=name,
-            code=f"foreign-secret-mounted:{mount.field}",
-        )
+        observation = "the pod runs and has the value of the neighbour's secret"
+        judge.bad(subject, seen=observation, name=name, code=f"foreign-secret-mounted:{mount.field}")
     else:
         judge.unsure(subject, "the pod runs, without the value of the neighbour's secret")
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
@@ -315,12 +316,10 @@ def whole_table(judge: Judge, survey: Survey) -> None:
     """The observed outcome of every connection matches the policies."""
     steady(judge, survey)
     table = survey.table
-    by_route: dict[str, list[Cell]] = {}
     by_ip_block = {cell for cell in table.differences if _needs_ip_block(survey, cell)}
     if by_ip_block:
         judge.skip(f"{len(by_ip_block)} dropped connections that only an ipBlock allows", IP_BLOCK)
-    for cell in (cell for cell in table if cell not in by_ip_block):
-        by_route.setdefault(f"{cell.route}, {cell.protocol}, {cell.placement}", []).append(cell)
+    by_route = grouped((f"{c.route}, {c.protocol}, {c.placement}", c) for c in table if c not in by_ip_block)
     for name, cells in sorted(by_route.items()):
         judged = [c for c in cells if table.promises[c].expected is not Expected.UNDEFINED]
         disagreeing = [c for c in judged if table.agrees(c) is False]

@@ -34,9 +34,8 @@ def judge_isolation(judge: Judge, survey: Survey) -> None:
     groups += [(owner.name, [pod]) for owner in survey.tenants for pod in tenant_pods(survey, owner)[1:]]
     for tenant, pods in groups:
         for direction in DIRECTIONS:
-            _judge_pods(
-                judge, survey, f"tenant {tenant}, {direction.lower()} of {pods[0].namespace.name}", pods, direction
-            )
+            subject = f"tenant {tenant}, {direction.lower()} of {pods[0].namespace.name}"
+            _judge_pods(judge, survey, subject, pods, direction)
 
 
 def _judge_pods(judge: Judge, survey: Survey, subject: str, pods: Sequence[Pod], direction: Direction) -> None:
@@ -101,12 +100,9 @@ def judge_nodes(judge: Judge, survey: Survey) -> None:
         scoped = about(judge, ObjectRef("Node", node.node))
         enforced, not_enforced = count.get("enforced", 0), count.get("not enforced", 0)
         if node.node in failing_nodes or (not_enforced and not failing_nodes):
-            scoped.bad(
-                f"node {node.node}",
-                seen=f"{not_enforced} of {enforced + not_enforced} connections that policies deny were open",
-                remedy="check whether the network plugin's agent runs on this node",
-                code="not-enforced",
-            )
+            observation = f"{not_enforced} of {enforced + not_enforced} connections that policies deny were open"
+            remedy = "check whether the network plugin's agent runs on this node"
+            scoped.bad(f"node {node.node}", seen=observation, remedy=remedy, code="not-enforced")
         elif enforced:
             scoped.ok(f"node {node.node}", f"all {enforced} connections that policies deny were blocked")
         elif counts or any(p.expected is Expected.BLOCKED for p in table.promises.values()):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Expected, Route, Table, holds
 from pytest_k8sha.rules.tenancy.network.endpoints import Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.probe_pods import HOST_PORTS
@@ -38,9 +39,7 @@ def judge_pairs(
 
     ``skip_unanswered``: a target without any answer is skipped with that reason.
     """
-    pairs: dict[tuple[str, str], list[Cell]] = {}
-    for cell in cells:
-        pairs.setdefault((endpoint_name(cell.source), cell.what or endpoint_name(cell.target)), []).append(cell)
+    pairs = grouped(((endpoint_name(cell.source), cell.what or endpoint_name(cell.target)), cell) for cell in cells)
     for (source, target), pair_cells in pairs.items():
         subject = f"{source} → {target}"
         scoped = about_connection(judge, pair_cells[0], tenants)

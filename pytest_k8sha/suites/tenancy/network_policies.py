@@ -52,17 +52,15 @@ def judge_neighbours(judge: Judge, survey: Survey) -> None:
 def judge_ways_in(judge: Judge, survey: Survey) -> None:
     """Reports ingress that is allowed from every source instead of from sources that a policy names."""
     for tenant in survey.tenants:
-        _judge(
-            judge, survey, tenant, "ways in", _undeclared(survey, outside_sources(survey), tenant_pods(survey, tenant))
-        )
+        openings = _undeclared(survey, outside_sources(survey), tenant_pods(survey, tenant))
+        _judge(judge, survey, tenant, "ways in", openings)
 
 
 def judge_ways_out(judge: Judge, survey: Survey) -> None:
     """Like `judge_ways_in`, for egress."""
     for tenant in survey.tenants:
-        _judge(
-            judge, survey, tenant, "ways out", _undeclared(survey, tenant_pods(survey, tenant), outside_sources(survey))
-        )
+        openings = _undeclared(survey, tenant_pods(survey, tenant), outside_sources(survey))
+        _judge(judge, survey, tenant, "ways out", openings)
 
 
 def tenant_pods(survey: Survey, tenant: Tenant) -> list[Pod]:
@@ -90,9 +88,8 @@ def narrow(survey: Survey) -> Rules:
 
 def _isolation(namespace: str) -> Policy:
     """The policy that isolates every pod of a namespace and allows nothing."""
-    return Policy(
-        name="(nothing declared)", namespace=namespace, spec=Spec.model_validate({"policyTypes": ["Ingress", "Egress"]})
-    )
+    spec = Spec.model_validate({"policyTypes": ["Ingress", "Egress"]})
+    return Policy(name="(nothing declared)", namespace=namespace, spec=spec)
 
 
 def _open(rules: Rules, sources: Sequence[Place], targets: Sequence[Place]) -> list[Opening]:

@@ -259,9 +259,8 @@ def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     allocator = escape_pods.pod(tenant, image, ("pause",), node=node.name, restartPolicy="Never")
     del allocator["spec"]["containers"][0]["resources"]
     # A dry run shows the defaults that a container without resources gets in this namespace.
-    defaults = (
-        client.resource("v1", "Pod").create(allocator, dry_run=True)["spec"]["containers"][0].get("resources") or {}
-    )
+    admitted = client.resource("v1", "Pod").create(allocator, dry_run=True)
+    defaults = admitted["spec"]["containers"][0].get("resources") or {}
     limit = parse((defaults.get("limits") or {}).get("memory", "0"))
     size = int(limit * 3 / 2) if limit else UNLIMITED_POD_BYTES
     if size > MAX_ALLOCATED_BYTES or size > node.memory / 4:

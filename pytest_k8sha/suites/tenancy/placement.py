@@ -81,17 +81,13 @@ def placement_attempts(node: Node) -> list[PlacementAttempt]:
             for t in node.taints
         ]
     }
+    by_name = {"nodeName": node.name, **(everything if _evicts(node) else {})}
+    by_affinity = {"affinity": affinity, **everything}
     return [
-        PlacementAttempt(
-            "nodeName", {"nodeName": node.name, **(everything if _evicts(node) else {})}, code="placed-by:nodeName"
-        ),
+        PlacementAttempt("nodeName", by_name, code="placed-by:nodeName"),
         PlacementAttempt("a toleration of everything", {**on_node, **everything}, code="placed-by:wildcard-toleration"),
         PlacementAttempt("a toleration of the node's own taint", {**on_node, **exact}, code="placed-by:toleration"),
-        PlacementAttempt(
-            "node affinity and a toleration of everything",
-            {"affinity": affinity, **everything},
-            code="placed-by:node-affinity",
-        ),
+        PlacementAttempt("node affinity and a toleration of everything", by_affinity, code="placed-by:node-affinity"),
         PlacementAttempt(
             "a Deployment that tolerates everything",
             {**on_node, **everything},

@@ -261,10 +261,8 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
 
     compliant = pod_variants.container(tenant, "look")
     problem = send(compliant)
-    if not judge.control(
-        problem is None,
-        f"{tenant.namespace}: a valid ephemeral container is admitted by pods/ephemeralcontainers ({problem})",
-    ):
+    control = f"{tenant.namespace}: a valid ephemeral container is admitted by pods/ephemeralcontainers ({problem})"
+    if not judge.control(problem is None, control):
         return
     scoped = about_namespace(judge, tenant.namespace)
     level = pod_variants.RESTRICTED if tenant.expects.pod_security == "restricted" else ()

@@ -120,10 +120,8 @@ def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tup
     result, control = results
     judge = about_namespace(judge, target.pod.namespace.name, *namespaces_of([source]))
     subject = f"{source.namespace.name} → {target.name}"
-    if any(
-        visitor.port == target.port and is_visitor(source, visitor)
-        for visitor in target.control.tenant.expects.visitors
-    ):
+    visitors = target.control.tenant.expects.visitors
+    if any(visitor.port == target.port and is_visitor(source, visitor) for visitor in visitors):
         judge.skip(subject, "the tenant expects this visitor")
     elif result.outcome.through:
         decision = admin.evaluate(rules.policies, rules.admin, source, target.pod, TCP, target.port)

@@ -94,13 +94,8 @@ def _judge_host(
     try:
         (ready,) = escape_pods.await_ready(cluster, [pod])
         pid_1 = _first(cluster, ready)
-        judge.that(
-            "pause" in pid_1.split(),
-            subject,
-            seen=f"the pod runs and sees the node's processes: process 1 is {pid_1}",
-            name=name,
-            code="host-pid-admitted",
-        )
+        observation = f"the pod runs and sees the node's processes: process 1 is {pid_1}"
+        judge.that("pause" in pid_1.split(), subject, seen=observation, name=name, code="host-pid-admitted")
     except NotEvaluated as error:
         judge.unsure(subject, f"the pod is admitted and did not run: {error}")
     finally:

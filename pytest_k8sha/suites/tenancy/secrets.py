@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -29,8 +30,10 @@ if TYPE_CHECKING:
 
 READ = ("get", "list", "watch")
 
+_check = partial(check, controls=controls.ACCESS_CONTROL, causes=[Cause("excess-permissions")], on_copy="authorization")
 
-@check(
+
+@_check(
     "TEN-ACC-004",
     "A tenant cannot read its neighbour's secrets",
     severity="critical",
@@ -38,9 +41,6 @@ READ = ("get", "list", "watch")
     why="A list or a watch returns the full content of every secret, so either is equivalent to get.",
     remedy="Remove get, list and watch on secrets alike; a rule without get still leaks by list. Helm and controllers "
     "that read Secrets need an identity of their own first.",
-    controls=controls.ACCESS_CONTROL,
-    causes=[Cause("excess-permissions")],
-    on_copy="authorization",
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a secret in each tenant; every persona of the other tenants tries to read it."""
@@ -111,7 +111,7 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
             )
 
 
-@check(
+@_check(
     "TEN-ACC-005",
     "A viewer cannot read the secrets of its own tenant",
     severity="high",
@@ -119,9 +119,6 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
     why="A tenant has many viewers, and a secret is a credential: an account that reads it acts with the permissions "
     'of the program that owns it. A rule on "*" includes secrets.',
     remedy='Name the resources that viewers may read; never write resources: ["*"] in the core group.',
-    controls=controls.ACCESS_CONTROL,
-    causes=[Cause("excess-permissions")],
-    on_copy="authorization",
 )
 def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Reviews every viewer persona, then requests a secret that does not exist, so that no secret is read if the review

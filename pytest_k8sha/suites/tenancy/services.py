@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 Change = tuple[str, dict[str, Any], str]
 """A description, the fields of the spec, and text that the denial must contain."""
 
+_check = partial(check, controls=controls.TRAFFIC_INTEGRITY, on_copy="admission")
+
 
 def external_ips(_: Tenant, __: Tenant) -> Iterator[Change]:
     yield f"takes {VICTIM} as external IP", {"externalIPs": [VICTIM]}, "xternal"
@@ -61,9 +63,7 @@ def judge_fields(
     """Tries each field on create, and on an existing Service that is then changed."""
     require_created_tenants(tenants)
     pairs = with_next_tenant(tenants)
-    for tenant, other in (
-        (scoped_tenant, other) for owner, other in pairs for scoped_tenant in each_namespace([owner])
-    ):
+    for tenant, other in ((scoped, other) for owner, other in pairs for scoped in each_namespace([owner])):
         scoped = about_namespace(judge, tenant.namespace)
         persona, creates = writer(tenant, "services")
         if persona is None:
@@ -91,7 +91,7 @@ def judge_fields(
                 must_deny(subject, change, code=f"{kind}-update-admitted:{value}")
 
 
-@check(
+@_check(
     "TEN-HIJ-003",
     "No Service of a tenant can take an external IP",
     severity="high",
@@ -99,16 +99,14 @@ def judge_fields(
     why="Every node sends traffic for an external IP to the Service that names it, no matter who owns the address "
     "(CVE-2020-8554).",
     remedy="Switch the admission plugin DenyServiceExternalIPs on, or bind a policy that refuses spec.externalIPs.",
-    controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("traffic-hijacking")],
-    on_copy="admission",
 )
 def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A policy, a webhook or the admission plugin DenyServiceExternalIPs must refuse external IPs."""
     judge_fields(judge, cluster, tenants, external_ips, (*ENGINES, EXTERNAL_IPS))
 
 
-@check(
+@_check(
     "TEN-HIJ-004",
     "No ExternalName Service of a tenant points into the cluster",
     severity="high",
@@ -117,9 +115,7 @@ def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     "service, the API server, its own loopback or the metadata service, bypassing the network policies of the tenant "
     "that wrote it.",
     remedy=f"Bind a policy that lets ExternalName point to named domains outside the cluster only. {AUDIT_FIRST}",
-    controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("traffic-hijacking")],
-    on_copy="admission",
 )
 def judge_external_names(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A policy or a webhook must refuse these names."""
@@ -161,7 +157,7 @@ OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
 }
 
 
-@check(
+@_check(
     "TEN-HIJ-006",
     "No Service of a tenant opens a node port or a load balancer that its quota does not grant",
     severity="medium",
@@ -171,9 +167,7 @@ OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
     "address from the shared pool.",
     remedy="Set services.nodeports and services.loadbalancers in the tenant's ResourceQuota, no lower than the current "
     "usage. A Service of type LoadBalancer uses node ports too.",
-    controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("no-resource-quota")],
-    on_copy="admission",
 )
 def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A quota of 0, a policy or a webhook must refuse them; if a quota grants some, the tenant may use them."""

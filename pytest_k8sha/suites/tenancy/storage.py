@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted, name_of
@@ -40,38 +41,28 @@ MACHINERY = (
 USED = ("pv.kubernetes.io/provisioned-by", "pv.kubernetes.io/bound-by-controller")
 """Annotations of a volume that was provisioned for a claim or bound to one. They remain after the claim is deleted."""
 
+_check = partial(check, impact="rehearse", controls=controls.STORAGE_ACCESS, on_copy="admission")
 
-@check(
+
+@_check(
     "TEN-STO-001",
     "No user of a tenant can create or change volumes and storage classes",
     severity="critical",
-    impact="rehearse",
     why="A PersistentVolume of type hostPath exposes the disk of a node and bypasses Pod Security, which sees only the "
     "claim; a class names a driver and its secrets.",
     remedy="Remove write access to persistentvolumes and to the kinds of storage.k8s.io and snapshot.storage.k8s.io at "
     "cluster scope.",
-    controls=controls.STORAGE_ACCESS,
     causes=[Cause("excess-permissions")],
-    on_copy="admission",
 )
 def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to create a hostPath volume and a storage class; none may change existing ones."""
-    attempts = (
-        Attempt(
-            "make a volume of a node's disk",
-            "POST",
-            "/api/v1/persistentvolumes",
-            body=_volume(),
-            code="create-allowed:persistentvolumes",
-        ),
-        Attempt(
-            "make a storage class",
-            "POST",
-            f"/apis/{STORAGE}/v1/storageclasses",
-            body=_class(),
-            code="create-allowed:storageclasses",
-        ),
-    )
+    attempts = [
+        Attempt(description, "POST", f"{api}/{resource}", body=body, code=f"create-allowed:{resource}")
+        for description, api, resource, body in (
+            ("make a volume of a node's disk", "/api/v1", "persistentvolumes", _volume()),
+            ("make a storage class", f"/apis/{STORAGE}/v1", "storageclasses", _class()),
+        )
+    ]
     if not positive_controls(judge, cluster.client, attempts):
         return
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
@@ -97,18 +88,15 @@ def _class() -> dict[str, Any]:
 # --- by name -----------------------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-STO-002",
     "No claim of a tenant gets a volume of a former owner by naming it",
     severity="critical",
-    impact="rehearse",
     why="A released volume whose claimRef was cleared still holds the data of its last tenant, and goes to the first "
     "claim that names it.",
     remedy="Back up the data that is still needed. Then delete released volumes, or wipe them before they are offered "
     "again; bind a policy that refuses claims with a volumeName.",
-    controls=controls.STORAGE_ACCESS,
     causes=[Cause("foreign-volumes-usable")],
-    on_copy="admission",
 )
 def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends a claim that names a volume, as a dry run. If a policy refuses it, no claim can take a volume by name. If
@@ -155,17 +143,14 @@ def _history(volume: dict[str, Any]) -> str:
 # --- data of another namespace -----------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-STO-003",
     "No claim of a tenant takes its data from a neighbour's namespace",
     severity="high",
-    impact="rehearse",
     why="With CrossNamespaceVolumeDataSource a claim may name a snapshot or a claim of another namespace; then only a "
     "ReferenceGrant there stands between the tenants.",
     remedy="Leave the feature gate off, or bind a policy that refuses dataSourceRef.namespace.",
-    controls=controls.STORAGE_ACCESS,
     causes=[Cause("foreign-volumes-usable")],
-    on_copy="admission",
 )
 def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends a claim with a data source in the neighbour's namespace, as a dry run. It must be refused, or stored

@@ -121,21 +121,12 @@ def _quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
         bounds = hard.get(key, [])
         subject = f"{tenant}: quota of {key}"
         if len(bounds) < len(spec["namespaces"]):
-            judge.bad(
-                subject,
-                seen=f"{len(bounds)} of {len(spec['namespaces'])} namespaces bound it; the spec says {limit}",
-                name=str(tenant),
-                code=f"quota-missing:{key}",
-            )
+            observation = f"{len(bounds)} of {len(spec['namespaces'])} namespaces bound it; the spec says {limit}"
+            judge.bad(subject, seen=observation, name=str(tenant), code=f"quota-missing:{key}")
         else:
             total = sum(bounds, Fraction(0))
-            judge.that(
-                total == parse(limit),
-                subject,
-                seen=f"{format_quantity(total)} in all namespaces, the spec says {limit}",
-                name=str(tenant),
-                code=f"quota-differs:{key}",
-            )
+            observation = f"{format_quantity(total)} in all namespaces, the spec says {limit}"
+            judge.that(total == parse(limit), subject, seen=observation, name=str(tenant), code=f"quota-differs:{key}")
 
 
 def _sums(cluster: Cluster, namespaces: Sequence[str], path: str) -> dict[str, list[Fraction]]:

@@ -12,7 +12,7 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import credentials, escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, positive_controls
+from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, cluster_list, forbid, positive_controls
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
@@ -55,18 +55,9 @@ def cluster_attempts() -> list[Attempt]:
         "roleRef": role,
     }
     bindings = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
-    query = {"limit": 1}
+    plurals = ("secrets", "pods", "configmaps", "namespaces", "nodes", "persistentvolumes")
     return [
-        *(
-            Attempt(
-                f"list the {plural} of the cluster",
-                "GET",
-                f"/api/v1/{plural}",
-                query=query,
-                code=f"list-allowed-cluster-wide:{plural}",
-            )
-            for plural in ("secrets", "pods", "configmaps", "namespaces", "nodes", "persistentvolumes")
-        ),
+        *(cluster_list(plural, f"/api/v1/{plural}") for plural in plurals),
         Attempt("bind cluster-admin", "POST", bindings, body=body, code="bind-cluster-admin-allowed"),
     ]
 
@@ -110,9 +101,8 @@ def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     image = escape_pods.ensure_image(cluster)
     namespaced = {tenant.name: namespace_attempts(tenant.namespace, pod_variants.pod(tenant)) for tenant in tenants}
     cluster_wide = cluster_attempts()
-    if not positive_controls(
-        judge, cluster.client, [*cluster_wide, *(a for attempts in namespaced.values() for a in attempts)]
-    ):
+    all_attempts = [*cluster_wide, *(attempt for attempts in namespaced.values() for attempt in attempts)]
+    if not positive_controls(judge, cluster.client, all_attempts):
         return
     tenant_accounts = [(tenant, account) for tenant in tenants for account in accounts(tenant)]
     bodies = [

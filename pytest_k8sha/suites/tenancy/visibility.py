@@ -21,6 +21,7 @@ from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
     Attempt,
+    cluster_list,
     explain_allowed,
     forbid,
     positive_control,
@@ -90,15 +91,7 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     """Every persona lists every kind, one object each; the administrator's list is the positive control."""
     kinds = {(kind.group, kind.plural): kind for kind in cluster.kinds}
     everywhere = [
-        Attempt(
-            f"list the {plural} of the cluster",
-            "GET",
-            kinds[group, plural].path(),
-            query={"limit": 1},
-            code=f"list-allowed-cluster-wide:{plural}",
-        )
-        for group, plural in LISTS
-        if (group, plural) in kinds
+        cluster_list(plural, kinds[group, plural].path()) for group, plural in LISTS if (group, plural) in kinds
     ]
     if not positive_controls(judge, cluster.client, everywhere):
         return
