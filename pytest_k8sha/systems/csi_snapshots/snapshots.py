@@ -70,10 +70,8 @@ def snapshots(
             continue
         plan = plans.get((namespace, claim)) or aged(VolumePlan(namespace=namespace, claim=claim), rpo)
         problems = _snapshot_problems(snapshots_by_claim.get((namespace, claim), []), plan, now, classes, drivers)
-        summary = (
-            "; ".join(text for _, text in problems)
-            or f"{len(snapshots_by_claim[namespace, claim])} snapshots, the newest recent enough"
-        )
+        summary = "; ".join(text for _, text in problems)
+        summary = summary or f"{len(snapshots_by_claim[namespace, claim])} snapshots, the newest recent enough"
         rule = f"{plan.keep} snapshots can be used, the newest no older than {hours(plan.max_age)}"
         codes = ",".join(sorted({code for code, _ in problems}))
         judge.that(not problems, subject, seen=summary, rule=rule, code=f"volume-snapshots:{codes}")

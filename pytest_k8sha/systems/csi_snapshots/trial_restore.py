@@ -87,11 +87,8 @@ def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file
         with temporary_object(claims, claim_body, namespace) as restored:
             mounted = {SOURCE: plan.claim, RESTORED: restored}
             with helper_pod.reading(cluster, namespace, mounted, plan.image) as reader:
-                return (
-                    before,
-                    file_digests.read(reader, RESTORED, plan.takes),
-                    file_digests.read(reader, SOURCE, plan.takes),
-                )
+                restored_files = file_digests.read(reader, RESTORED, plan.takes)
+                return before, restored_files, file_digests.read(reader, SOURCE, plan.takes)
 
 
 def _snapshot(cluster: Cluster, plan: VolumePlan) -> Object:

@@ -161,9 +161,8 @@ def judge_space(looks: list[Look]) -> Iterator[Finding]:
         if share >= NEARLY_FULL:
             problems.append(f"{usage}: above {NEARLY_FULL:.0%}")
         if not (problems or alarms_known):
-            yield Finding.inconclusive(
-                subject, f"{usage}; no member reports whether an alarm is raised: {reply.problem}"
-            )
+            reason = f"{usage}; no member reports whether an alarm is raised: {reply.problem}"
+            yield Finding.inconclusive(subject, reason)
             continue
         yield Finding.that(
             not problems,

@@ -92,11 +92,8 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
     gateways = Gateway.all_of(storage.access)
     numbers = range(len(gateways))
     if unknown := sorted({*plan.members} - {*numbers}):
-        raise UsageError(
-            f"the restore plan names members of etcd that cluster {cluster.name} does not have (etcd.members)",
-            value=", ".join(map(str, unknown)),
-            allowed=map(str, numbers),
-        )
+        problem = f"the restore plan names members of etcd that cluster {cluster.name} does not have (etcd.members)"
+        raise UsageError(problem, value=", ".join(map(str, unknown)), allowed=map(str, numbers))
     workload = nonce("kept")
     canary.placed(cluster, namespace, workload, timeout=_STEP_TIMEOUT)
     before = {**workloads.ready(cluster), f"Deployment {namespace}/{workload}": workloads.Pods(1, 1)}
@@ -199,10 +196,8 @@ def restorable(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -
     if not examined.good:
         raise Inconclusive(f"the snapshot {path.name} is unusable, so the cluster was not changed: {examined.trouble}")
     if plan.snapshot and not plan.foreign and not snapshot_time.uid_of(examined.content, cluster.capabilities.uid):
-        raise Inconclusive(
-            f"the snapshot {path.name} is from another cluster, so this cluster was not changed",
-            remedy="if this is intended, set etcd.foreign: true in the restore plan",
-        )
+        problem = f"the snapshot {path.name} is from another cluster, so this cluster was not changed"
+        raise Inconclusive(problem, remedy="if this is intended, set etcd.foreign: true in the restore plan")
     return examined
 
 
@@ -271,9 +266,8 @@ def _prove_gone(gateways: list[Gateway]) -> None:
     for gateway in gateways:
         with suppress(MemberGone):
             gateway.status()
-            raise Inconclusive(
-                f"etcd {gateway.name} was killed and still answers: there was no disaster to recover from"
-            )
+            problem = f"etcd {gateway.name} was killed and still answers: there was no disaster to recover from"
+            raise Inconclusive(problem)
 
 
 def _member(gateway: Gateway, source: ExaminedSnapshot, revision: int, restored: int) -> MemberAfter:

@@ -56,13 +56,8 @@ def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
     judge = about(judge, None)
     name = f"snapshot {snapshot.path.name}"
     checksum_problem = snapshot.integrity.problem
-    judge.that(
-        not checksum_problem,
-        name,
-        seen=checksum_problem or f"{snapshot.integrity.size} bytes, matching their SHA-256",
-        remedy=ANEW,
-        code="snapshot-corrupt",
-    )
+    summary = checksum_problem or f"{snapshot.integrity.size} bytes, matching their SHA-256"
+    judge.that(not checksum_problem, name, seen=summary, remedy=ANEW, code="snapshot-corrupt")
     subject = f"trial restore of {snapshot.path.name}"
     if snapshot.untried:
         judge.unsure(subject, snapshot.untried)
@@ -104,15 +99,8 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
         remedy = "name a snapshot of this cluster in the restore plan"
         judge.that(ours, f"{name}: origin", seen=origin, remedy=remedy, name=name, code="other-cluster")
     content_time, now = snapshot_time.moment(snapshot.content), control_plane.clock(cluster)
-    check_age(
-        judge,
-        f"{name}: age",
-        content_time,
-        now,
-        plan.max_age,
-        "take snapshots more often, and check that they are stored",
-        name=name,
-    )
+    remedy = "take snapshots more often, and check that they are stored"
+    check_age(judge, f"{name}: age", content_time, now, plan.max_age, remedy, name=name)
 
 
 @check(
@@ -138,14 +126,8 @@ def equal(judge: Judge, drill: Drill) -> None:
         summary = (
             str(drill.source) if drill.source else f"every key matches the source at revision {drill.taken.revision}"
         )
-        judge.that(
-            not drill.source,
-            "the snapshot",
-            seen=summary,
-            remedy=ANEW,
-            name="snapshot",
-            code="snapshot-differs-from-source",
-        )
+        code = "snapshot-differs-from-source"
+        judge.that(not drill.source, "the snapshot", seen=summary, remedy=ANEW, name="snapshot", code=code)
     for member in drill.members:
         good = not member.difference and member.digest == drill.digest
         summary = f"{len(drill.taken.content)} keys, SHA-256 {member.digest[:16]}" if good else str(member.difference)

@@ -52,15 +52,12 @@ def uid_of(content: Mapping[bytes, KeyValue], uid: str) -> bool:
     """Whether the content is from the cluster whose kube-system namespace has this UID. Raises `Inconclusive` for an
     empty UID, which would match any content, and if namespaces are encrypted at rest."""
     if not uid:
-        raise Inconclusive(
-            "the cluster does not report the uid of kube-system, so the origin of the snapshot is unknown"
-        )
+        problem = "the cluster does not report the uid of kube-system, so the origin of the snapshot is unknown"
+        raise Inconclusive(problem)
     namespaces = [key_value.value for key, key_value in content.items() if key.endswith(b"/namespaces/kube-system")]
     if any(value.startswith(_ENCRYPTED) for value in namespaces):
-        raise Inconclusive(
-            "the snapshot has its namespaces encrypted, so its origin is unknown",
-            remedy="if you know its origin, set etcd.foreign: true in the restore plan",
-        )
+        problem = "the snapshot has its namespaces encrypted, so its origin is unknown"
+        raise Inconclusive(problem, remedy="if you know its origin, set etcd.foreign: true in the restore plan")
     return any(uid.encode() in value for value in namespaces)
 
 

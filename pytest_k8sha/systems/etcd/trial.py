@@ -59,11 +59,8 @@ def restore(tools: Tools, snapshot: Path, target: Path, *, membership: Sequence[
     if bump:
         version = tools.version("etcdutl")
         if version < _BUMPS_SINCE:
-            raise EnvironmentFailure(
-                "this etcdutl cannot skip revisions, so watches would silently become stale",
-                value=".".join(map(str, version)),
-                remedy="use etcdutl 3.5.10 or newer",
-            )
+            problem = "this etcdutl cannot skip revisions, so watches would silently become stale"
+            raise EnvironmentFailure(problem, value=".".join(map(str, version)), remedy="use etcdutl 3.5.10 or newer")
         command += ["--bump-revision", str(bump), "--mark-compacted"]
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:

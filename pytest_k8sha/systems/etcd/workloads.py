@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
+
+from pytest_k8sha.extension import is_being_deleted, name_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
@@ -26,11 +28,7 @@ class Pods(NamedTuple):
 def ready(cluster: Cluster, count: Callable[[Object], int] | None = None) -> dict[str, Pods]:
     """Returns the pod counts of each workload that is not being deleted, by ``KIND NAMESPACE/NAME``. If ``count`` is
     set, it counts the ready pods instead of the workload's status."""
-
-    def stays(obj: Mapping[str, Any]) -> bool:
-        return not obj["metadata"].get("deletionTimestamp")
-
-    namespaces = {item["metadata"]["name"] for item in cluster.resource("v1", "Namespace").list() if stays(item)}
+    namespaces = {name_of(item) for item in cluster.resource("v1", "Namespace").list() if not is_being_deleted(item)}
     return {
         f"{kind} {item['metadata']['namespace']}/{item['metadata']['name']}": Pods(
             count(item) if count else int((item.get("status") or {}).get(key) or 0),
@@ -38,7 +36,7 @@ def ready(cluster: Cluster, count: Callable[[Object], int] | None = None) -> dic
         )
         for kind, (key, part, replicas) in KINDS.items()
         for item in cluster.resource("apps/v1", kind).list()
-        if stays(item) and item["metadata"]["namespace"] in namespaces
+        if not is_being_deleted(item) and item["metadata"]["namespace"] in namespaces
     }
 
 

@@ -46,9 +46,8 @@ def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
     settings = [(key, value, at / key) for key, value in data.items() if key != SETTINGS_KEY]
     if settings:
         message = f"Longhorn reads only the key {SETTINGS_KEY}, and ignores the other {len(settings)}"
-        yield IGNORED.failed(
-            "settings-not-read", at, message, f"write the settings as YAML text under the key {SETTINGS_KEY}"
-        )
+        remedy = f"write the settings as YAML text under the key {SETTINGS_KEY}"
+        yield IGNORED.failed("settings-not-read", at, message, remedy)
     for number, line in enumerate(data.get(SETTINGS_KEY, "").split("\n")):
         if match := re.match(r"([\w-]+): *[\"']?([^\"'\s]*)", line):
             settings.append((match[1], match[2], (at / SETTINGS_KEY).at_line(number)))
@@ -76,13 +75,9 @@ def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
             yield STORAGE.failed("replicas-may-share-node", at / name, f"{name} {_SHARED_NODE}", "set it to disabled")
     if storage_class["metadata"]["name"] == "longhorn" and _has_settings(scope):
         message = "Longhorn replaces the class of this name with the one in the ConfigMap longhorn-storageclass"
-        yield IGNORED.failed(
-            "class-replaced",
-            FieldPath(storage_class, ("metadata", "name")),
-            message,
-            "give the class another name, or edit that ConfigMap",
-            "warning",
-        )
+        at = FieldPath(storage_class, ("metadata", "name"))
+        remedy = "give the class another name, or edit that ConfigMap"
+        yield IGNORED.failed("class-replaced", at, message, remedy, "warning")
 
 
 def _has_settings(scope: Scope) -> bool:

@@ -108,12 +108,10 @@ def _newest_by_volume(backups: Sequence[Object]) -> dict[str, Object]:
 def _failed_backup(volume: Object, backup: Object | None) -> Iterator[Finding]:
     if backup and backup["status"]["state"] == "Error":
         name = backup["metadata"]["name"]
+        error = redact_text(backup["status"].get("error", "no reason is given"))[:200]
         yield Finding.failed(
             volume,
-            (
-                f"its newest Backup {name} failed: "
-                f"{redact_text(backup['status'].get('error', 'no reason is given'))[:200]}"
-            ),
+            f"its newest Backup {name} failed: {error}",
             rule="the newest backup of a volume succeeded",
             remedy=f"resolve the error in the status of Backup {name}, and create a new backup",
             code="backup-failed",
@@ -192,9 +190,8 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
     jobs = [job for job in backup_jobs if _runs_for(job, volume, labels)]
     tasks = ", ".join(f"{job['spec']['task']} by {job['metadata']['name']}" for job in jobs)
     if jobs and status.get("state") == "detached" and not attaches:
-        return Finding.inconclusive(
-            volume, f"{tasks}; it is detached, and Longhorn's jobs skip it: check the date of its last backup"
-        )
+        reason = f"{tasks}; it is detached, and Longhorn's jobs skip it: check the date of its last backup"
+        return Finding.inconclusive(volume, reason)
     listed = ", ".join(f"{name}={value}" for name, value in sorted(labels.items()))
     return Finding.that(
         bool(jobs),
@@ -215,8 +212,7 @@ def _labels(volume: Object) -> dict[str, str]:
 
 
 def _runs_for(job: Object, volume: Object, labels: dict[str, str]) -> bool:
-    if job["spec"].get("task") == SYSTEM_BACKUP:
-        return bool(job["metadata"]["namespace"] == volume["metadata"]["namespace"])
+    if job["metadata"]["namespace"] != volume["metadata"]["namespace"]:
+        return False
     names = [JOB + job["metadata"]["name"], *(GROUP + group for group in job["spec"].get("groups") or [])]
-    same_namespace = job["metadata"]["namespace"] == volume["metadata"]["namespace"]
-    return same_namespace and any(labels.get(name) == ENABLED for name in names)
+    return job["spec"].get("task") == SYSTEM_BACKUP or any(labels.get(name) == ENABLED for name in names)

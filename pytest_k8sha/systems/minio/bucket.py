@@ -8,8 +8,17 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.extension import Inconclusive, Outcome, Record, RequestError, WaitTimeout, eventually, nonce
+from pytest_k8sha.extension import (
+    Inconclusive,
+    Outcome,
+    Record,
+    RequestError,
+    WaitTimeout,
+    begin_fault,
+    end_fault,
+    eventually,
+    nonce,
+)
 from pytest_k8sha.suites.availability.store_server_loss import REQUEST_TIMEOUT
 from pytest_k8sha.systems.minio.client import ALIAS, Client
 from pytest_k8sha.systems.minio.discovery import Minio, discover
@@ -90,13 +99,13 @@ def temporary_bucket(
     """Creates a bucket with a random name, and removes it after the block."""
     bucket = Bucket(minio, hosts, address, timeout)
     details = {"of": UNDO_NAME, "namespace": minio.namespace, "bucket": bucket.name}
-    entry = undo.begin(minio.cluster, f"bucket {bucket.name} of {minio}", way=details)
+    entry = begin_fault(minio.cluster, f"bucket {bucket.name} of {minio}", way=details)
     try:
         minio.client(hosts[0]).require("mb", bucket.path)
         yield bucket
     finally:
         remove(minio.cluster, details)
-        undo.end(minio.cluster, entry)
+        end_fault(minio.cluster, entry)
 
 
 def remove(cluster: Cluster, details: Mapping[str, Any]) -> None:

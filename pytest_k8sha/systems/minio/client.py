@@ -70,10 +70,8 @@ class Client:
         limit = timeout + _EXEC_MARGIN
         done = execute(self.cluster.client, self.pod, self.namespace, command, container=self.container, timeout=limit)
         if done.code == _NO_CLIENT:
-            raise Inconclusive(
-                f"container {self.container} of pod {self.namespace}/{self.pod} has no `mc`",
-                remedy="use a MinIO image that includes the client",
-            )
+            problem = f"container {self.container} of pod {self.namespace}/{self.pod} has no `mc`"
+            raise Inconclusive(problem, remedy="use a MinIO image that includes the client")
         if done.code == _TIMED_OUT:
             return Executed(done.code, done.stdout, f"no response within {timeout:g} s")
         return Executed(done.code, done.stdout, done.stderr.strip().removeprefix("mc: <ERROR> ")[-300:])

@@ -80,9 +80,8 @@ def _test(minio: Minio, judge: Judge, limit: float, folder: Path) -> list[str]:
                 judge.bad(minio, seen=f"{message}; no server was stopped", remedy=REMEDIES.quorum, code=code)
             return independent
         if not route:
-            judge.skip(
-                f"{minio}: Service", f"no Service leads to its API, so all requests went to {survivor}", about=minio
-            )
+            reason = f"no Service leads to its API, so all requests went to {survivor}"
+            judge.skip(f"{minio}: Service", reason, about=minio)
         trial = ServerLossTrial(bucket, Ledger.open(folder / f"{bucket.name}.jsonl"), judge, limit, REMEDIES)
         trial.run(minio.cluster, [(minio.pods[server], minio.container(server)) for server in layout.victims()])
     return []

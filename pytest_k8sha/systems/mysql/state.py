@@ -81,13 +81,8 @@ class State:
             )
         primary = not self.is_read_only and not writable and not self._quorum_problem()
         delayed = not primary and any(channel.get("sql_delay", "0") != "0" for channel in self.channels)
-        return Status(
-            primary,
-            frozenset(identifiers - {""}),
-            writable_replica=writable,
-            component=self._component(),
-            delayed=delayed,
-        )
+        ids = frozenset(identifiers - {""})
+        return Status(primary, ids, writable_replica=writable, component=self._component(), delayed=delayed)
 
     def _why_replica(self) -> str:
         """Returns why a write on this server would be an errant transaction.

@@ -92,9 +92,8 @@ def _cluster_problems(cluster: Object) -> Iterator[str]:
     health_check = ((spec.get("healthCheck") or {}).get("daemonHealth") or {}).get("status") or {}
     max_age = MAX_HEALTH_AGE + (seconds(str(health_check.get("interval"))) or 0.0)
     if health_check.get("disabled"):
-        yield Problem(
-            "health is unknown, because spec.healthCheck.daemonHealth.status.disabled is set", "health-check-disabled"
-        )
+        message = "health is unknown, because spec.healthCheck.daemonHealth.status.disabled is set"
+        yield Problem(message, "health-check-disabled")
     elif ceph.get("health") != "HEALTH_OK":
         details = "; ".join(
             f"{code}: {redact_text(detail.get('message', ''))}" for code, detail in (ceph.get("details") or {}).items()
@@ -136,9 +135,8 @@ def _redundancy_problems(pool: Object, name: str) -> Iterator[str]:
         yield Problem(message, f"failure-domain-osd{suffix}", remedy=remedy)
     elif 1 < size <= int(replicated.get("replicasPerFailureDomain") or 1):
         message = f"replicasPerFailureDomain puts all copies{where} into one failure domain"
-        yield Problem(
-            message, f"single-failure-domain{suffix}", remedy="migrate to a pool that spans three failure domains"
-        )
+        remedy = "migrate to a pool that spans three failure domains"
+        yield Problem(message, f"single-failure-domain{suffix}", remedy=remedy)
 
 
 def _phase_problems(obj: Object) -> Iterator[str]:

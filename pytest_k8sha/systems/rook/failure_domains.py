@@ -55,7 +55,8 @@ def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[
         needed = math.ceil(replicated.get("size", 0) / (replicated.get("replicasPerFailureDomain") or 1))
         may_lose = needed // 2  # Ceph's default min_size is size - size / 2, or one more than the data chunks
     domain = pool.get("failureDomain") or "host"
-    usable = [labels_of(osd) for osd in osds if _serves(pool, labels_of(osd))]
+    serving = [osd for osd in osds if _serves(pool, labels_of(osd))]
+    usable = [labels_of(osd) for osd in serving]
     available = len(usable) if domain == "osd" else len({osd.get(LOCATION + domain) for osd in usable} - {None})
     if available < needed:
         limits = "".join(f" with {key} {pool[key]}" for key in ("deviceClass", "crushRoot") if pool.get(key))
@@ -69,11 +70,7 @@ def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[
         yield Problem(message, f"too-few-failure-domains{suffix}", remedy=remedy)
         return
     # An OSD on a portable volume is a CRUSH host of its own, wherever its pod runs.
-    hosts = {
-        (osd["spec"]["nodeName"], labels_of(osd).get(f"{LOCATION}host"))
-        for osd in osds
-        if _serves(pool, labels_of(osd))
-    }
+    hosts = {(osd["spec"]["nodeName"], labels_of(osd).get(f"{LOCATION}host")) for osd in serving}
     for node, count in Counter(node for node, _ in hosts).most_common(1):
         if domain == "host" and count > 1:
             message = (

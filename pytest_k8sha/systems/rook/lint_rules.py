@@ -44,9 +44,8 @@ def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
         if 0 < nodes < needed and spec.get("failureDomain", "host") == "host":
             message = f"it needs {needed} hosts, but CephCluster {cluster['metadata']['name']} stores data on {nodes}"
             location = FieldPath(pool, ("spec", "erasureCoded" if chunks else "replicated"))
-            yield STORAGE.failed(
-                "few-hosts", location, message, "add nodes to spec.storage.nodes of the CephCluster", "error"
-            )
+            remedy = "add nodes to spec.storage.nodes of the CephCluster"
+            yield STORAGE.failed("few-hosts", location, message, remedy, "error")
 
 
 @lint_rule(STORAGE, kinds=[("storage.k8s.io", "StorageClass")])

@@ -84,9 +84,8 @@ class Stored:
         try:
             return seconds_of(str(self.status[key]))
         except (KeyError, ValueError) as error:
-            raise Inconclusive(
-                f"the backup {self.name} has no {key}; its phase is {self.status.get('phase')}"
-            ) from error
+            problem = f"the backup {self.name} has no {key}; its phase is {self.status.get('phase')}"
+            raise Inconclusive(problem) from error
 
 
 def read(plan: VeleroPlan, folder: Path) -> Stored:

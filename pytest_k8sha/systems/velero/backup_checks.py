@@ -23,7 +23,6 @@ from pytest_k8sha.systems.velero.schedules import inactive_reason, omissions_of,
 from pytest_k8sha.systems.velero.template import LEFT_OUT, includes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -143,13 +142,9 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
         available(judge, location, now or control_plane.clock(cluster))
     if locations and not own_locations:
         remedy = "recreate it on the same bucket: without it no restore finds the backup"
-        judge.bad(
-            f"storage location {location_name}",
-            seen="it does not exist",
-            remedy=remedy,
-            code="missing-storage-location",
-            about=ObjectRef("BackupStorageLocation", location_name, plan.namespace, API),
-        )
+        ref = ObjectRef("BackupStorageLocation", location_name, plan.namespace, API)
+        subject = f"storage location {location_name}"
+        judge.bad(subject, seen="it does not exist", remedy=remedy, code="missing-storage-location", about=ref)
     if now is None:
         return
     # A backup spans an interval. Its age counts from its start, and timestamps have one-second resolution.
@@ -321,7 +316,7 @@ def _local_backups(cluster: Cluster, plan: VeleroPlan) -> list[dict[str, Any]]:
     return [backup for backup in completed if backup["spec"].get("storageLocation") not in read_only]
 
 
-def _is_required(key: Key, plan: VeleroPlan) -> bool:
+def _is_required(key: backups.Key, plan: VeleroPlan) -> bool:
     """Whether an object of the cluster has to be in the backup."""
     if key.namespace:
         return key.namespace in plan.namespaces

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.extension import annotations_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Judge, Object
@@ -33,10 +34,8 @@ def expected_objects(
     for key, obj in stored.objects.items():
         if unrestored_reason(obj):
             continue
-        restored = {
-            name: value for name, value in obj.items() if name != "status"
-        }  # removed before the modifiers are applied
-        restored = comparable(restored)
+        # The status is removed before the modifiers are applied.
+        restored = comparable({name: value for name, value in obj.items() if name != "status"})
         if modifiers:
             restored = modifiers.applied(restored, stored.resources[key])
         restored = map_namespaces(restored, mapping)
@@ -58,13 +57,12 @@ def control_namespaces(judge: Judge, stored: Stored, plan: VeleroPlan) -> bool:
 def unrestored_reason(obj: Mapping[str, Any]) -> str:
     """Returns why Velero does not restore an object of an archive, or an empty string if it does."""
     status = obj.get("status") or {}
-    annotations = (obj.get("metadata") or {}).get("annotations") or {}
     group, kind = normalize.group_of(str(obj.get("apiVersion"))), normalize.built_in(obj)
     if obj["kind"] in OWN and group == "velero.io":
         return "Velero recreates it from the object store"
     if kind == "Job" and status.get("completionTime"):
         return "it has completed"
-    if kind == "Pod" and "kubernetes.io/config.mirror" in annotations:
+    if kind == "Pod" and "kubernetes.io/config.mirror" in annotations_of(obj):
         return "its kubelet creates it"
     if kind == "PersistentVolume":
         return "its claim gets a volume of its own"
@@ -93,12 +91,8 @@ def without_velero_containers(obj: Mapping[str, Any]) -> Object:
     stripped = dict(obj)
     first = normalize.built_in(obj) == "Pod" and (obj.get("spec") or {}).get("initContainers")
     if first:
-        names = {*WAITS, (obj["metadata"].get("annotations") or {}).get(INIT)}
-        kept = [
-            container
-            for container in first
-            if container["name"] not in names and not container["name"].startswith(_UNNAMED)
-        ]
+        names = {*WAITS, annotations_of(obj).get(INIT)}
+        kept = [each for each in first if each["name"] not in names and not each["name"].startswith(_UNNAMED)]
         stripped["spec"] = {**obj["spec"], "initContainers": kept}
     return stripped
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
@@ -17,6 +16,7 @@ from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, annotations_o
 from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
+from pytest_k8sha.systems.velero.template import includes
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge
@@ -150,14 +150,8 @@ def _fits(rule: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
     """Whether a hook of the backup selects a pod."""
     space, labels = pod["metadata"].get("namespace", ""), labels_of(pod)
     return (
-        _among(space, rule.get("includedNamespaces"), rule.get("excludedNamespaces"))
+        includes(rule, space)
         and (not rule.get("includedResources") or bool(PODS & set(rule["includedResources"])))
         and not PODS & set(rule.get("excludedResources") or [])
         and (rule.get("labelSelector") is None or selects(rule["labelSelector"], labels))
-    )
-
-
-def _among(name: str, included: list[str] | None, excluded: list[str] | None) -> bool:
-    return any(fnmatchcase(name, pattern) for pattern in included or ["*"]) and not any(
-        fnmatchcase(name, pattern) for pattern in excluded or []
     )

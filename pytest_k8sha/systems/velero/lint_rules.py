@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.selectors import text
@@ -11,6 +10,7 @@ from pytest_k8sha.extension import FieldPath, LintRules, labels_of, lint_rule, s
 from pytest_k8sha.rules.lint.containers.backups import HIDDEN_FAILURE, script_mistakes
 from pytest_k8sha.rules.lint.containers.pods import Pod, script_of
 from pytest_k8sha.rules.lint.mistakes import INCOMPLETE_BACKUP
+from pytest_k8sha.systems.velero.template import includes
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
@@ -18,13 +18,6 @@ if TYPE_CHECKING:
 
 def _pods(scope: Scope, *filters: Object) -> list[Pod]:
     """Returns the pods in the namespaces that all filters include."""
-
-    def includes(entry: Object, namespace: str) -> bool:
-        included = any(fnmatchcase(namespace, pattern) for pattern in entry.get("includedNamespaces") or ["*"])
-        return included and not any(
-            fnmatchcase(namespace, pattern) for pattern in entry.get("excludedNamespaces") or []
-        )
-
     return [pod for pod in scope.pods if not pod.is_job and all(includes(entry, pod.namespace) for entry in filters)]
 
 
@@ -36,9 +29,8 @@ def _schedule(schedule: Object, scope: Scope) -> Iterator[Finding]:
         claims = [volume for pod in pods for volume in pod.volumes.values() if "persistentVolumeClaim" in volume]
         objects = [*(pod.owner for pod in pods), *scope.objects("", "PersistentVolumeClaim")]
         objects += [volume["persistentVolumeClaim"] for volume in claims]
-        if claims and not any(
-            selects(selector, labels) for labels in [*map(labels_of, objects), *(pod.labels for pod in pods)]
-        ):
+        label_sets = [*map(labels_of, objects), *(pod.labels for pod in pods)]
+        if claims and not any(selects(selector, labels) for labels in label_sets):
             message = (
                 f"it backs up only objects with {text(selector)}, and no workload or claim in the manifests has that"
             )
@@ -51,18 +43,14 @@ def _schedule(schedule: Object, scope: Scope) -> Iterator[Finding]:
             for number, hook in enumerate(resource.get(phase) or []):
                 location = at / "hooks" / "resources" / index / phase / number / "exec"
                 if argv := value_at(hook, "exec.command"):
-                    yield from script_mistakes(
-                        script_of(argv, [location / "command" / i for i in range(len(argv))], "hook")
-                    )
+                    locations = [location / "command" / i for i in range(len(argv))]
+                    yield from script_mistakes(script_of(argv, locations, "hook"))
                 name = value_at(hook, "exec.container")
-                names = sorted(
-                    {container.name for pod in pods for container in pod.containers if not container.is_init}
-                )
+                names = sorted({c.name for pod in pods for c in pod.containers if not c.is_init})
                 if name and names and name not in names:
                     message = f"the pods that the hook selects have no container {name}"
-                    yield INCOMPLETE_BACKUP.failed(
-                        "unknown-container", location / "container", message, f"write one of {', '.join(names)}"
-                    )
+                    remedy = f"write one of {', '.join(names)}"
+                    yield INCOMPLETE_BACKUP.failed("unknown-container", location / "container", message, remedy)
 
 
 LINT_RULES = [LintRules.of(__name__)]

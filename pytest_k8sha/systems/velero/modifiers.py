@@ -17,8 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 from pydantic import BeforeValidator, Field, field_validator, model_validator
 
 from pytest_k8sha.clusters.kube.manifests import parse
-from pytest_k8sha.clusters.kube.patches import Step, merge
-from pytest_k8sha.clusters.kube.patches import apply_step as take
+from pytest_k8sha.clusters.kube.patches import Step, apply_step, merge
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.extension import selects
@@ -57,12 +56,9 @@ class Conditions(Part):
     def fit(self, obj: Mapping[str, Any], resource: str) -> bool:
         meta = obj["metadata"]
         namespace = meta.get("namespace", "")
+        is_in_namespace = any(fnmatchcase(namespace, pattern) for pattern in self.namespaces or ["*"])
         return (
-            (
-                not namespace
-                or not self.namespaces
-                or any(fnmatchcase(namespace, condition) for condition in self.namespaces)
-            )
+            (not namespace or is_in_namespace)
             and _glob(self.group_resource, resource)
             and re.search(self.name, meta["name"]) is not None
             and (self.selector is None or selects(self.selector, meta.get("labels") or {}))
@@ -129,7 +125,7 @@ class Rule(Part):
                 continue
             value = None if patch.operation == "remove" else _value(patch.value)
             try:
-                take(patched, Step(op=patch.operation, path=patch.path, value=value))
+                apply_step(patched, Step(op=patch.operation, path=patch.path, value=value))
             except ValueError:
                 return obj
         return patched

@@ -15,12 +15,12 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local import ports
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import StartFailed
+from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.extension import Impact, NotEvaluated, UsageError, WaitTimeout, eventually, redact_text
 from pytest_k8sha.systems.velero.archive import API
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
     from pytest_k8sha.extension import Cluster
 
@@ -84,9 +84,8 @@ class Server:
         try:
             eventually(lambda: ports.bindable(PORT), what=f"port {PORT} is free", timeout=_PORT_TIMEOUT)
         except WaitTimeout as error:
-            raise NotEvaluated(
-                f"port {PORT} of this machine is in use, and Velero's server needs it", remedy="free that port"
-            ) from error
+            problem = f"port {PORT} of this machine is in use, and Velero's server needs it"
+            raise NotEvaluated(problem, remedy="free that port") from error
         if self._journal:
             self._entry = self._journal.intent("process", place=str(self._folder), role="velero", kin=KIN)
         env = {**os.environ, "VELERO_SCRATCH_DIR": str(self._folder), "VELERO_NAMESPACE": self.namespace}
@@ -165,12 +164,8 @@ def running(
     Raises `UsageError` if k8sha did not create the cluster, and `NotEvaluated` if a binary is missing.
     """
     if not cluster.state.made or cluster.ceiling < Impact.DISRUPT:
-        raise UsageError(
-            "Velero is only run on a cluster that k8sha created, with the impact ceiling disrupt or higher",
-            value=cluster.name,
-        )
-    from pytest_k8sha.core.settings import Settings
-
+        problem = "Velero is only run on a cluster that k8sha created, with the impact ceiling disrupt or higher"
+        raise UsageError(problem, value=cluster.name)
     program, plugin = programs(Settings.from_environment())
     plugins = folder / PLUGINS
     plugins.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -22,11 +22,12 @@ LEFT_OUT = "velero.io/exclude-from-backup"
 
 def includes(template: Mapping[str, Any], namespace: str) -> bool:
     """Whether the template includes a namespace. Velero accepts glob patterns."""
-    included = template.get("includedNamespaces") or ["*"]
-    left_out = template.get("excludedNamespaces") or []
-    return any(fnmatchcase(namespace, pattern) for pattern in included) and not any(
-        fnmatchcase(namespace, o) for o in left_out
-    )
+    return _is_included(namespace, template.get("includedNamespaces"), template.get("excludedNamespaces"))
+
+
+def _is_included(name: str, included: list[str] | None, excluded: list[str] | None) -> bool:
+    is_listed = any(fnmatchcase(name, pattern) for pattern in included or ["*"])
+    return is_listed and not any(fnmatchcase(name, pattern) for pattern in excluded or [])
 
 
 @dataclass(frozen=True)
@@ -48,20 +49,15 @@ class Choice:
             return [_resource(resource, kinds) for some in resource_lists for resource in some]
 
         selectors = [template.get("labelSelector"), *(template.get("orLabelSelectors") or [])]
-        return cls(
-            resources_of("included"),
-            resources_of("excluded"),
-            [selector for selector in selectors if selector is not None],
-        )
+        non_null = [selector for selector in selectors if selector is not None]
+        return cls(resources_of("included"), resources_of("excluded"), non_null)
 
     def under(self, policy: Policy, kinds: Iterable[Kind] = ()) -> Self:
         """Returns the selection with a resource policy applied. The template's own settings take precedence."""
         added, explicit = Choice.of(policy.resources, kinds), [*self.included, *self.excluded]
 
         def new(resources: list[str]) -> list[str]:
-            return [
-                resource for resource in resources if not any(fnmatchcase(resource, pattern) for pattern in explicit)
-            ]
+            return [name for name in resources if not any(fnmatchcase(name, pattern) for pattern in explicit)]
 
         included, excluded = self.included + new(added.included), self.excluded + new(added.excluded)
         return replace(self, included=included, excluded=excluded, volumes=policy.volumes)
@@ -87,9 +83,7 @@ class Choice:
         return next((rule.action.type for rule in self.volumes if rule.conditions.fit(claim, volume)), "")
 
     def _names(self, resource: str) -> bool:
-        return any(fnmatchcase(resource, pattern) for pattern in self.included or ["*"]) and not any(
-            fnmatchcase(resource, pattern) for pattern in self.excluded
-        )
+        return _is_included(resource, self.included, self.excluded)
 
     def _takes_pod(self, pod: Mapping[str, Any]) -> bool:
         labels = labels_of(pod)

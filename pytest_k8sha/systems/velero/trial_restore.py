@@ -109,11 +109,8 @@ def restores(
                 cluster.delete_namespace(name, wait=False)
     rules = modifiers.load(plan.modifiers) if plan.modifiers else None
     restorable = _without(judge, stored, excluded, plan.namespaces)
-    expected_objects = {
-        k: o
-        for k, o in expected.expected_objects(restorable, mapping, rules).items()
-        if k.namespace in mapping.values()
-    }
+    mapped = expected.expected_objects(restorable, mapping, rules)
+    expected_objects = {key: obj for key, obj in mapped.items() if key.namespace in mapping.values()}
     pods = [obj for key, obj in restorable.objects.items() if key.kind == "Pod" and key.namespace in plan.namespaces]
     hooks.judge_restore_hooks(judge, cluster, pods, velero_status)
     _report_comparison(judge, expected_objects, live, unlisted, velero_status)
@@ -185,11 +182,8 @@ def moves(
     target.apply(manifests.load(plan.new_cluster.apply))
     with server.running(target, folder, namespace=plan.namespace, restores_only=True, journal=journal) as velero:
         velero.keep(plan.store, stored.location, read_only=True)
-        about = {
-            "metadata": {"name": stored.name, "labels": stored.labels},
-            "spec": stored.spec,
-            "status": stored.status,
-        }
+        metadata = {"name": stored.name, "labels": stored.labels}
+        about = {"metadata": metadata, "spec": stored.spec, "status": stored.status}
         target.resource(API, "Backup").apply(about, plan.namespace)
         # Velero's own objects (schedules and storage locations) would take effect immediately. With a namespace filter,
         # cluster-scoped resources must be included explicitly.
@@ -218,9 +212,8 @@ def _without(judge: Judge, stored: Stored, left: Mapping[str, str], namespaces: 
 def restore_duration(velero_status: Mapping[str, Any]) -> Interval:
     """Returns the duration of a restore in seconds, from its status timestamps, which have one-second resolution."""
     if not {"startTimestamp", "completionTimestamp"} <= velero_status.keys():
-        raise Inconclusive(
-            f"Velero does not report how long its restore took; its phase is {velero_status.get('phase')}"
-        )
+        problem = f"Velero does not report how long its restore took; its phase is {velero_status.get('phase')}"
+        raise Inconclusive(problem)
     elapsed = seconds_of(velero_status["completionTimestamp"]) - seconds_of(velero_status["startTimestamp"])
     return Interval(elapsed - 1, elapsed + 1).at_least(0.0)
 
@@ -244,14 +237,12 @@ def _restored(
     # Do not restore snapshots: no job would delete the volumes created from them.
     spec = {"backupName": stored.name, "restorePVs": False, **spec}
     if plan.modifiers:
-        config_maps.create(
-            {"metadata": {"name": name}, "data": {"modifiers": plan.modifiers.read_text()}}, plan.namespace
-        )
+        data = {"modifiers": plan.modifiers.read_text()}
+        config_maps.create({"metadata": {"name": name}, "data": data}, plan.namespace)
         spec["resourceModifier"] = {"kind": "ConfigMap", "name": name}
     try:
-        yield _await_completion(
-            restores, restores.create({"metadata": {"name": name}, "spec": spec}, plan.namespace), plan.takes
-        )
+        created = restores.create({"metadata": {"name": name}, "spec": spec}, plan.namespace)
+        yield _await_completion(restores, created, plan.takes)
     finally:
         with suppress(K8shaError):  # they have the run's label, so the run's cleanup deletes them
             if plan.modifiers:
@@ -286,9 +277,8 @@ def _report_comparison(
     velero_status: Mapping[str, Any],
 ) -> None:
     judge.control(bool(expected_objects), "the archive holds objects that a restore brings")
-    comparison = completeness.compare(
-        expected_objects, {key: expected.comparable(live[key]) for key in expected_objects if key in live}, unlisted
-    )
+    restored = {key: expected.comparable(live[key]) for key in expected_objects if key in live}
+    comparison = completeness.compare(expected_objects, restored, unlisted)
     errors, warnings = (velero_status.get(key, 0) for key in ("errors", "warnings"))
     phase = f"Velero reports {velero_status.get('phase')}, {errors} errors, {warnings} warnings"
     completeness.report(judge, comparison, extra_allowed=True, remedy=f"find out why it was not restored; {phase}")
