@@ -716,6 +716,7 @@ NAMES = {
     "systems.haproxy.example.environment": {"PATIENCE": "REQUEST_TIMEOUT", "World": "ExampleEnvironment"},
     "systems.haproxy.example.service": {"Shelf": "ConfigMapRecords"},
     "systems.haproxy.example.write_lease": {"Door": "WriteBarrier", "Right": "WriteLease"},
+    "systems.calico.policy_rules": {"END_FIELDS": "ENTITY_FIELDS"},
     "systems.kind.node_processes": {"Inside": "NodeProcesses"},
     "systems.kind.preflight": {"demand": "require_prerequisites", "Need": "clusters.providers.base:Prerequisite"},
     "systems.longhorn.recurring_jobs": {"Object": "clusters.kube.resources:Object", "SAVING": "BACKUP_TASKS"},

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.extension import (
     Cause,
     Finding,
@@ -17,7 +16,7 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
-from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.model import is_ready, require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.systems.calico import manifest_rules, policy_rules, pool_rules

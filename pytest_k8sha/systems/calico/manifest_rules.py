@@ -29,19 +29,12 @@ def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
         message = f"it is not valid JSON: {error.msg}"
         yield REJECTED.failed("invalid-json", plugin.at_line(error.lineno - 1), message, "correct the JSON")
     if "__CNI_MTU__" in text and "veth_mtu" not in data:
-        message = (
-            "it uses __CNI_MTU__, which Calico's DaemonSet takes from the key veth_mtu; without that key, its pods "
-        )
-        message += "do not start"
+        message = "it uses __CNI_MTU__, which Calico's DaemonSet takes from the key veth_mtu; "
+        message += "without that key, its pods do not start"
         yield NEVER_READY.failed("no-mtu", plugin, message, 'add veth_mtu: "0", which detects the MTU', "warning")
-    has_api = any(
-        name_of(obj).endswith(("v3.projectcalico.org", "ippools.projectcalico.org"))
-        for group, kind in (
-            ("apiregistration.k8s.io", "APIService"),
-            ("apiextensions.k8s.io", "CustomResourceDefinition"),
-        )
-        for obj in scope.objects(group, kind)
-    )
+    apis = [*scope.objects("apiregistration.k8s.io", "APIService")]
+    apis += scope.objects("apiextensions.k8s.io", "CustomResourceDefinition")
+    has_api = any(name_of(obj).endswith(("v3.projectcalico.org", "ippools.projectcalico.org")) for obj in apis)
     for kind in () if has_api or is_cluster(scope) else ("BGPConfiguration", "BGPPeer", "FelixConfiguration", "IPPool"):
         for obj in scope.objects("projectcalico.org", kind):
             message = (
@@ -77,9 +70,8 @@ def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
             remedy = f"set {SERVICE_KEY} to {typha_services[0]}"
         else:
             remedy = "correct the selector of the Service"
-        yield NEVER_READY.failed(
-            "typha-not-found", at, message, remedy, None if name in services else network_addons.certainty(scope)
-        )
+        severity = None if name in services else network_addons.certainty(scope)
+        yield NEVER_READY.failed("typha-not-found", at, message, remedy, severity)
     elif name in typha_services and all(
         entry.get("name") != TYPHA for entry in services[name]["spec"].get("ports") or ()
     ):

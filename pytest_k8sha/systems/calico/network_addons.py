@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 from pytest_k8sha.systems.calico import policy_evaluation
@@ -10,7 +11,6 @@ from pytest_k8sha.systems.calico.network_components import TYPHA
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Kind
-    from pytest_k8sha.rules.tenancy.network.addons import Object
 
 GROUPS = policy_evaluation.GROUPS
 """The CRDs and Calico's own API server serve the same objects. Without the CRDs, Calico stores its policies in etcd,
@@ -21,7 +21,7 @@ def _is_staged(kind: Kind) -> bool:
     return kind.group in GROUPS and kind.kind.startswith("Staged")
 
 
-def _is_native(obj: Object) -> bool:
+def _is_native(obj: Mapping[str, Any]) -> bool:
     """Calico also lists Kubernetes NetworkPolicies, with a name prefix."""
     return not obj["metadata"]["name"].startswith(policy_evaluation.MIRRORED)
 

@@ -10,7 +10,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import RequestError, labels_of, name_of
 from pytest_k8sha.rules.tenancy.network.conditions import (
+    Atom,
     Comparison,
+    Condition,
+    End,
     Unknown,
     Variable,
     all_of,
@@ -22,15 +25,18 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     within,
 )
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
-from pytest_k8sha.rules.tenancy.network.kubernetes_steps import ACTIONS, CompiledPolicy, not_isolated
+from pytest_k8sha.rules.tenancy.network.kubernetes_steps import (
+    ACTIONS,
+    CompiledPolicy,
+    KubernetesPolicies,
+    not_isolated,
+)
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
 from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, tier, without_source
 from pytest_k8sha.systems.calico.selector_language import has, parse
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
-    from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
-    from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
 
 GROUPS = ("crd.projectcalico.org", "projectcalico.org")
 MIRRORED = ("knp.", "kanp.", "kbanp.", "kcnp.")

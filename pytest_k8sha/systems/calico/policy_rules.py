@@ -11,6 +11,7 @@ from pytest_k8sha.rules.lint.cluster_wide_policies import CUTS_OFF_SYSTEM, denie
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
+from pytest_k8sha.systems.calico.policy_evaluation import ENTITY_FIELDS, RULE_FIELDS
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
@@ -20,29 +21,6 @@ ACTIONS = ("Allow", "Deny", "Log", "Pass")
 PORT_PROTOCOLS = {"TCP", "UDP", "SCTP", "6", "17", "132"}
 SPEC_FIELDS = {"ingress", "egress", "order", "performanceHints", "selector", "serviceAccountSelector", "tier", "types"}
 GLOBAL_FIELDS = {*SPEC_FIELDS, "applyOnForward", "doNotTrack", "namespaceSelector", "preDNAT"}
-RULE_FIELDS = {
-    "action",
-    "source",
-    "destination",
-    "protocol",
-    "notProtocol",
-    "icmp",
-    "notICMP",
-    "ipVersion",
-    "http",
-    "metadata",
-}
-END_FIELDS = {
-    "nets",
-    "notNets",
-    "ports",
-    "notPorts",
-    "selector",
-    "notSelector",
-    "namespaceSelector",
-    "serviceAccounts",
-    "services",
-}
 
 
 @lint_rule(INVALID_POLICY, UNUSED_POLICY, kinds=[(group, kind) for group in GROUPS for kind in KINDS])
@@ -92,22 +70,19 @@ def _selects_system(policy: Object) -> bool:
 
 
 def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
-    def invalid(code: str, location: FieldPath, message: str, remedy: str) -> Finding:
-        return INVALID_POLICY.failed(code, location, message, remedy)
-
+    invalid = INVALID_POLICY.failed
     yield from unknown_fields(rule, RULE_FIELDS, at, INVALID_POLICY)
     protocol = str(rule.get("protocol", "")).upper()
     if rule.get("action") not in ACTIONS:
-        yield invalid(
-            "invalid-action", at / "action", "the rule has no valid action", f"use one of {', '.join(ACTIONS)}"
-        )
+        message = "the rule has no valid action"
+        yield invalid("invalid-action", at / "action", message, f"use one of {', '.join(ACTIONS)}")
     elif rule.get("http") and rule["action"] != "Allow":
         yield invalid("http-not-allowed", at / "http", "only an Allow rule can have http", "allow the other requests")
     if rule.get("icmp") and protocol not in {"ICMP", "ICMPV6", "1", "58"}:
         yield invalid("icmp-without-protocol", at / "icmp", "icmp needs its protocol", "set protocol to ICMP or ICMPv6")
     for name in ("source", "destination"):
         end, location = rule.get(name) or {}, at / name
-        yield from unknown_fields(end, END_FIELDS, location, INVALID_POLICY)
+        yield from unknown_fields(end, ENTITY_FIELDS, location, INVALID_POLICY)
         yield from selector_mistakes(end, location, INVALID_POLICY)
         ports = [*(end.get("ports") or ()), *(end.get("notPorts") or ())]
         if protocol not in PORT_PROTOCOLS and any(protocol or str(port).replace(":", "").isdecimal() for port in ports):

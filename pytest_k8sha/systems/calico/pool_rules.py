@@ -122,16 +122,11 @@ def _installation_spec(at: FieldPath) -> Iterator[Finding]:
     needs_bgp = is_calico and value_at(spec, "cni.ipam.type") in {None, "Calico"} and not routes_by_felix
     for index, pool in enumerate(pools):
         location = at / "calicoNetwork" / "ipPools" / index
-        yield from _common(
-            pool, location, INSTALLATION_CHOICES, {f"ipPools[{n}]": pools[n].get("cidr") for n in range(index)}
-        )
+        earlier = {f"ipPools[{n}]": pools[n].get("cidr") for n in range(index)}
+        yield from _common(pool, location, INSTALLATION_CHOICES, earlier)
         is_for_pods = "LoadBalancer" not in (pool.get("allowedUses") or ())
-        if (
-            needs_bgp
-            and is_for_pods
-            and network.get("bgp") == "Disabled"
-            and "VXLAN" not in pool.get("encapsulation", "")
-        ):
+        lacks_bgp = needs_bgp and is_for_pods and network.get("bgp") == "Disabled"
+        if lacks_bgp and "VXLAN" not in pool.get("encapsulation", ""):
             message, remedy = "bgp is Disabled, and only a pool with VXLAN works without it", "use VXLAN, or enable bgp"
             yield NO_ROUTES.failed("pool-needs-bgp", location / "encapsulation", message, remedy)
     if value_at(spec, "typhaDeployment.spec.replicas") is not None:

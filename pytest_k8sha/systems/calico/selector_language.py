@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Variable, all_of, any_of, negate
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition, Operator
+from pytest_k8sha.rules.tenancy.network.conditions import (
+    Comparison,
+    Condition,
+    Operator,
+    Variable,
+    all_of,
+    any_of,
+    negate,
+)
 
 KEY = r"[A-Za-z0-9_./-]+"
 WORD_END = r"(?![A-Za-z0-9_./-])"

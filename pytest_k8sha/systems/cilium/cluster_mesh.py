@@ -50,9 +50,8 @@ def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
     for key, allowed in ALLOWED.items():
         if (value := annotation(service, key)) and value not in allowed and "$" not in value:
             remedy = f"use one of {', '.join(allowed)}"
-            yield NOT_SHARED.failed(
-                "invalid-annotation", at(key), f"{key} cannot be {redact_text(value, 'value')}", remedy
-            )
+            message = f"{key} cannot be {redact_text(value, 'value')}"
+            yield NOT_SHARED.failed("invalid-annotation", at(key), message, remedy)
         elif key != GLOBAL and value in {"true", "local", "remote"} and not annotation(service, GLOBAL):
             message, remedy = f"{key} is ignored, because the Service is not global", f'add {GLOBAL}: "true"'
             yield NOT_SHARED.failed("not-global", at(key), message, remedy)
@@ -96,18 +95,15 @@ def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
     """``cluster`` is the name of ``other`` in the run."""
     name, ref = f"identity, compared with cluster {cluster}", ObjectRef.for_name(cluster, "Cluster")
     remedy = "rebuild one cluster, or change it and restart all its pods"
-    for attribute, code, is_equal in (
-        ("ID", "same-id", local.id == other.id),
-        ("name", "same-name", local.name == other.name),
-    ):
-        if is_equal:
-            observation = f"both clusters have the {attribute} {local.id if attribute == 'ID' else local.name}"
-            return Finding.failed(name, observation, remedy=remedy, code=code, about=ref)
+    if local.id == other.id:
+        return Finding.failed(name, f"both clusters have the ID {local.id}", remedy=remedy, code="same-id", about=ref)
+    if local.name == other.name:
+        observation = f"both clusters have the name {local.name}"
+        return Finding.failed(name, observation, remedy=remedy, code="same-name", about=ref)
     if local.limit != other.limit:
         observation = f"max-connected-clusters is {local.limit} here and {other.limit} there, so they do not connect"
-        return Finding.failed(
-            name, observation, remedy="rebuild one cluster with the same value", code="limits-differ", about=ref
-        )
+        remedy = "rebuild one cluster with the same value"
+        return Finding.failed(name, observation, remedy=remedy, code="limits-differ", about=ref)
     return Finding.passed(name, f"{local.name} has the ID {local.id}, and {other.name} has {other.id}", about=ref)
 
 

@@ -41,18 +41,14 @@ def node_problems(scope: Scope, now: datetime) -> Iterator[tuple[str, list[Probl
     agents = {node: [p for p in on_node if is_agent(p)] for node, on_node in pods.items()}
     for node in sorted({*cilium_nodes, *(node for node in agents if node and agents[node])}):
         problems = []
-        if (
-            (node_agents := agents.get(node))
-            and not any(map(is_ready, node_agents))
-            and _is_settled(node_agents[0], now)
-        ):
+        node_agents = agents.get(node)
+        if node_agents and not any(map(is_ready, node_agents)) and _is_settled(node_agents[0], now):
             remedy = f"read the log of pod {_key(node_agents[0])}"
             problems.append(Problem("its agent is not ready", "agent-not-ready", remedy=remedy))
         if error := value_at(cilium_nodes.get(node), "status.ipam.operator-status.error"):
             remedy = "add a range to the pool of pod addresses, and do not change the existing ones"
-            problems.append(
-                Problem(f"the operator cannot give it addresses: {redact_text(error)}", "no-addresses", remedy=remedy)
-            )
+            message = f"the operator cannot give it addresses: {redact_text(error)}"
+            problems.append(Problem(message, "no-addresses", remedy=remedy))
         managed = [p for p in pods[node] if not p["spec"].get("hostNetwork") and is_serving(p) and _is_settled(p, now)]
         if endpoints:  # Cilium can be configured to create none
             problems += _endpoint_problems(managed, endpoints)

@@ -9,7 +9,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import NotEvaluated, redact_text
 from pytest_k8sha.rules.tenancy.network.addons import specs
 from pytest_k8sha.rules.tenancy.network.conditions import (
+    Atom,
     Comparison,
+    Condition,
+    End,
     Unknown,
     Variable,
     all_of,
@@ -29,7 +32,6 @@ from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, rejections
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
-    from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
 
 NAMESPACE = "io.kubernetes.pod.namespace"
 NAMESPACE_LABELS = "io.cilium.k8s.namespace.labels."
@@ -50,9 +52,7 @@ SETTINGS = (
     "labels",
     "label-prefix-file",
 )
-KEPT_LABELS = [re.escape(key) for key in (NAMESPACE, NAMESPACE_LABELS[:-1], ACCOUNT, CLUSTER)] + [
-    r"app\.kubernetes\.io"
-]
+KEPT_LABELS = [re.escape(key) for key in (NAMESPACE, NAMESPACE_LABELS[:-1], ACCOUNT, CLUSTER, "app.kubernetes.io")]
 IGNORED_LABELS = (
     r"io\.kubernetes|(topology\.|.*beta\.)?kubernetes\.io|k8s\.io|statefulset\.kubernetes\.io/pod-name"
     r"|apps\.kubernetes\.io/pod-index|batch\.kubernetes\.io/(job-completion-index|controller-uid)"

@@ -38,8 +38,7 @@ def _rules(policy: Object) -> Iterator[tuple[str, Object, FieldPath]]:
             yield from ((field, rule, at / field / index) for index, rule in enumerate(spec.get(field) or ()))
 
 
-def _invalid(code: str, at: FieldPath, message: str, remedy: str) -> Finding:
-    return INVALID_POLICY.failed(code, at, message, remedy)
+_invalid = INVALID_POLICY.failed
 
 
 def rejections(policy: Object) -> Iterator[Finding]:
@@ -61,9 +60,8 @@ def rejections(policy: Object) -> Iterator[Finding]:
 
 def _rule_rejections(field: str, rule: Object, at: FieldPath) -> Iterator[Finding]:
     peers, prefix = (SOURCES, "from") if field.startswith("ingress") else (TARGETS, "to")
-    yield from unknown_fields(
-        rule, {*peers, f"{prefix}Requires", "toPorts", "icmps", "authentication"}, at, INVALID_POLICY
-    )
+    allowed = {*peers, f"{prefix}Requires", "toPorts", "icmps", "authentication"}
+    yield from unknown_fields(rule, allowed, at, INVALID_POLICY)
     for fields in (peers, ("icmps", "toPorts")):
         if len(used := [name for name in fields if rule.get(name)]) > 1:
             message = f"one rule cannot combine {' and '.join(used)}"
@@ -81,17 +79,14 @@ def _rule_rejections(field: str, rule: Object, at: FieldPath) -> Iterator[Findin
     for index, entry in enumerate(rule.get("toPorts") or ()):
         layer7, ports, location = entry.get("rules") or {}, entry.get("ports") or (), at / "toPorts" / index
         if any(not isinstance(port.get("port", ""), str) for port in ports):
-            yield _invalid(
-                "port-not-quoted", location / "ports", "a port must be a string", 'quote it, as in port: "80"'
-            )
+            message = "a port must be a string"
+            yield _invalid("port-not-quoted", location / "ports", message, 'quote it, as in port: "80"')
         if layer7.get("http") and any(port.get("protocol") != "TCP" for port in ports):
-            yield _invalid(
-                "http-without-tcp", location / "ports", "HTTP rules need the protocol TCP", "set protocol: TCP"
-            )
+            message = "HTTP rules need the protocol TCP"
+            yield _invalid("http-without-tcp", location / "ports", message, "set protocol: TCP")
         if layer7.get("dns") and field == "ingress":
-            yield _invalid(
-                "dns-on-ingress", location / "rules", "DNS rules apply only to egress", "move them to egress"
-            )
+            message = "DNS rules apply only to egress"
+            yield _invalid("dns-on-ingress", location / "rules", message, "move them to egress")
 
 
 @lint_rule(INVALID_POLICY, UNUSED_POLICY, kinds=[("cilium.io", kind) for kind in KINDS])

@@ -107,9 +107,8 @@ def agent_mistakes(settings: Settings) -> Iterator[Finding]:
     yield from _routing(settings)
     yield from _load_balancing(settings)
     bbr, masquerade = settings.name("enable-bbr"), settings.name("enable-bpf-masquerade")
-    uses_iptables = settings.is_on("enable-ipv4-masquerade", default=True) and not settings.is_on(
-        "enable-bpf-masquerade"
-    )
+    masquerades = settings.is_on("enable-ipv4-masquerade", default=True)
+    uses_iptables = masquerades and not settings.is_on("enable-bpf-masquerade")
     if (
         settings.is_on("enable-bandwidth-manager")
         and settings.is_on("enable-bbr")

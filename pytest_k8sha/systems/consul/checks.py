@@ -18,9 +18,8 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.model import require, subject
 from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
-from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.consul import API_VERSION, GROUP, entries
 

@@ -65,9 +65,8 @@ def _permission_problems(permission: Object, field: str) -> Iterator[Problem]:
         if http.get(key) and not http[key].startswith("/"):
             yield _rejected(f"{key} does not begin with /", "relative-path", f"{field}.http.{key}", "add the slash")
     for method in (method for method in http.get("methods") or () if method not in METHODS):
-        yield _rejected(
-            f"{method} is not a method", "unknown-method", f"{field}.http.methods", f"use {', '.join(METHODS)}"
-        )
+        reason = f"{method} is not a method"
+        yield _rejected(reason, "unknown-method", f"{field}.http.methods", f"use {', '.join(METHODS)}")
 
 
 def resolver_problems(resolver: Object) -> Iterator[Problem]:
@@ -98,9 +97,8 @@ def resolver_problems(resolver: Object) -> Iterator[Problem]:
         default = spec.get("defaultSubset") or "*"
         if local == targets and all((t.get("serviceSubset") or default) == subset for t in local):
             remedy = "name a peer, a datacenter, another service or another subset"
-            yield Problem(
-                "it fails over only to the instances that have failed", "failover-to-itself", field, remedy=remedy
-            )
+            message = "it fails over only to the instances that have failed"
+            yield Problem(message, "failover-to-itself", field, remedy=remedy)
 
 
 def splitter_problems(splitter: Object) -> Iterator[Problem]:

@@ -94,9 +94,8 @@ def _entry(obj: Object, scope: Scope) -> Iterator[Finding]:
             message = f"no PeeringAcceptor or PeeringDialer in the manifests is called {peer}"
             remedy = "add one, unless the peering was made through Consul's API; WAN federation does not create peers"
             yield ENTRIES.failed(f"unknown-peer:{peer}", at / "peer", message, remedy)
-    yield from {"ServiceIntentions": _intentions, "ServiceSplitter": _splitter}.get(obj["kind"], lambda *_: ())(
-        obj, scope
-    )
+    if rule := {"ServiceIntentions": _intentions, "ServiceSplitter": _splitter}.get(obj["kind"]):
+        yield from rule(obj, scope)
 
 
 def _needs_http(service: str, at: FieldPath, scope: Scope) -> Iterator[Finding]:
@@ -127,12 +126,8 @@ def _intentions(intentions: Object, scope: Scope) -> Iterator[Finding]:
     if limited:
         yield from _needs_http(value_at(intentions, "spec.destination.name"), at, scope)
     for index, source in enumerate(sources):
-        if (
-            source.get("peer")
-            and source.get("name") in limited
-            and not source.get("permissions")
-            and source.get("action") == "allow"
-        ):
+        allows_all = not source.get("permissions") and source.get("action") == "allow"
+        if source.get("peer") and source.get("name") in limited and allows_all:
             message = f"{source['name']} of peer {source['peer']} may send any request, but the local one only some"
             yield ENTRIES.failed("peer-not-limited", at / index, message, "give it the same permissions")
     entries = [s for obj in scope.objects(GROUP, "ServiceIntentions") for s in value_at(obj, "spec.sources") or ()]
@@ -157,11 +152,8 @@ def _singleton(obj: Object, _: Scope) -> Iterator[Finding]:
 def _exports(exports: Object, scope: Scope) -> Iterator[Finding]:
     yield from _entry(exports, scope)
     agents = _agents(scope)
-    if (
-        exports_to_peers(exports)
-        and agents
-        and not any(value_at(agent, "ports.grpc_tls") or agent.get("tls") for agent in agents)
-    ):
+    has_tls = any(value_at(agent, "ports.grpc_tls") or agent.get("tls") for agent in agents)
+    if exports_to_peers(exports) and agents and not has_tls:
         message = "peers connect to the servers' gRPC port with TLS, but the agents' configuration has none"
         remedy = "set ports.grpc_tls, and configure tls"
         yield ENTRIES.failed("peering-without-tls", FieldPath(exports, ("spec", "services")), message, remedy)

@@ -106,10 +106,8 @@ class Consul(ServiceMesh):
         outgoing, incoming = (
             [*_list(s.cluster, "PeeringAcceptor"), *_list(s.cluster, "PeeringDialer")] for s in (local, remote)
         )
-        if (
-            sorted(obj["kind"] for obj in (*outgoing, *incoming)) != ["PeeringAcceptor", "PeeringDialer"]
-            or len(outgoing) != 1
-        ):
+        kinds = sorted(obj["kind"] for obj in (*outgoing, *incoming))
+        if kinds != ["PeeringAcceptor", "PeeringDialer"] or len(outgoing) != 1:
             raise NotEvaluated("the trial needs one PeeringAcceptor in one cluster, and one PeeringDialer in the other")
         peer, consumer = name_of(outgoing[0]), name_of(incoming[0])
         exported = _objects(remote, ALLOW_ALL, {"name": CALLERS[0], "peer": consumer, "action": "allow"})

@@ -39,41 +39,27 @@ def record_mistakes(record: Record) -> Iterator[Finding]:
         return DNS_RECORD.failed(code, record.location, f"{record.name}: {message}", remedy)
 
     if "ttl" in properties and record.ttl is None:
-        yield mistake(
-            "invalid-ttl",
-            f"the TTL {redact_text(properties['ttl'], 'value')!r} is ignored",
-            "write seconds, or a time such as 1m",
-        )
-    if "aws-weight" in properties and not (
-        re.fullmatch(r"\d{1,3}", weight := properties["aws-weight"]) and int(weight) < 256
-    ):
-        yield mistake(
-            "invalid-weight",
-            f"the weight {redact_text(properties['aws-weight'], 'value')!r} is invalid",
-            "write an integer from 0 to 255",
-        )
+        message = f"the TTL {redact_text(properties['ttl'], 'value')!r} is ignored"
+        yield mistake("invalid-ttl", message, "write seconds, or a time such as 1m")
+    weight = properties.get("aws-weight", "0")
+    if not (re.fullmatch(r"\d{1,3}", weight) and int(weight) < 256):
+        message = f"the weight {redact_text(weight, 'value')!r} is invalid"
+        yield mistake("invalid-weight", message, "write an integer from 0 to 255")
     if properties.get("aws-failover", "PRIMARY") not in {"PRIMARY", "SECONDARY"}:
-        yield mistake(
-            "invalid-failover",
-            f"{redact_text(properties['aws-failover'], 'value')!r} is not a role",
-            "write PRIMARY or SECONDARY",
-        )
+        message = f"{redact_text(properties['aws-failover'], 'value')!r} is not a role"
+        yield mistake("invalid-failover", message, "write PRIMARY or SECONDARY")
     if record.policies and not record.identifier:
         yield mistake("no-set-identifier", "Route 53 rejects a routing policy without a set identifier", "add one")
     if record.policies[1:]:
-        yield mistake(
-            "several-policies", f"Route 53 rejects {' with '.join(record.policies)}", "keep one routing policy"
-        )
+        message = f"Route 53 rejects {' with '.join(record.policies)}"
+        yield mistake("several-policies", message, "keep one routing policy")
     is_unchecked = properties.get("aws-evaluate-target-health") == "false" or _versions(record) & {4, 6}
     if properties.get("aws-failover") == "PRIMARY" and is_unchecked and "aws-health-check-id" not in record.properties:
         message = "the primary has no health check, so Route 53 never fails over"
         yield mistake("no-health-check", message, "create a health check, and set aws-health-check-id")
     expected = {"A": 4, "AAAA": 6}.get(properties.get("type", ""))
-    if (
-        expected
-        and _versions(record) - {expected}
-        and "true" not in {properties.get("alias"), properties.get("aws-alias")}
-    ):
+    is_alias = "true" in {properties.get("alias"), properties.get("aws-alias")}
+    if expected and _versions(record) - {expected} and not is_alias:
         message = f"a target of its {properties['type']} record is not an IPv{expected} address"
         yield mistake("invalid-target", message, "correct the target, or use the type CNAME for a name")
 
@@ -131,9 +117,9 @@ def _federated(obj: Object, _: Scope) -> Iterator[Finding]:
     is_shared = (
         len(clusters) > 1 if clusters is not None else value_at(obj, "spec.placement.clusterSelector") is not None
     )
-    for record in (
-        records.annotated(template, FieldPath(obj, ("spec", "template"))) if is_shared and not published else ()
-    ):
+    if not is_shared or published:
+        return
+    for record in records.annotated(template, FieldPath(obj, ("spec", "template"))):
         if record.is_explicit and records.contest(record, record):
             message = f"with these annotations, all clusters would {_contested(record)}"
             yield DNS_RECORD.failed("record-contested", record.location, message, PER_CLUSTER, "warning")

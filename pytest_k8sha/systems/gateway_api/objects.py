@@ -200,13 +200,9 @@ class GatewayObjects:
             return True
         for grant in self.index(GROUP, "ReferenceGrant").get(target.namespace, {}).values():
             spec = mapping(grant, "spec")
-            if any(
-                (f.get("group"), f.get("kind"), f.get("namespace")) == origin for f in mappings(spec, "from")
-            ) and any(
-                (to.get("group", ""), to.get("kind"), to.get("name", target.name))
-                == (target.group, target.kind, target.name)
-                for to in mappings(spec, "to")
-            ):
+            origins = [(f.get("group"), f.get("kind"), f.get("namespace")) for f in mappings(spec, "from")]
+            targets = [(t.get("group", ""), t.get("kind"), t.get("name", target.name)) for t in mappings(spec, "to")]
+            if origin in origins and (target.group, target.kind, target.name) in targets:
                 return True
         if not self._complete("ReferenceGrant", target.namespace):
             raise Inconclusive(f"a ReferenceGrant for {target} may be in other manifests")

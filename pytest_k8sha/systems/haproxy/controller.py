@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core import clock, http_request, processes
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.extension import EnvironmentFailure, K8shaError, UsageError
@@ -26,7 +26,6 @@ from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
 from pytest_k8sha.systems.haproxy.failover_mechanisms import credentials
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core import processes
     from pytest_k8sha.disaster_recovery.failover.plan import Plan
 
 _NOTIFY_TIMEOUT = 2.0
@@ -171,10 +170,9 @@ class Gatekeeper:
         try:
             memory.save(self._file)
         except OSError as error:
-            raise EnvironmentFailure(
-                f"{self._file} cannot be written ({error.strerror}), so no state change is allowed",
-                remedy="free up disk space, or choose another folder with --state",
-            ) from error
+            problem = f"{self._file} cannot be written ({error.strerror}), so no state change is allowed"
+            remedy = "free up disk space, or choose another folder with --state"
+            raise EnvironmentFailure(problem, remedy=remedy) from error
 
     def _right(self, name: str, held: str, timeout: float) -> bool:
         """Tells a member to release or acquire the write lease. Returns whether it confirmed."""

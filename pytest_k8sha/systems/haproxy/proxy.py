@@ -108,10 +108,8 @@ class Runtime:
             if share:
                 commands.append(f"set server {READERS}/{name} weight {share}")
         if output := self.say(*commands):
-            raise EnvironmentFailure(
-                f"HAProxy rejected a command: {output[:500]}",
-                remedy=f"it needs the backends {WRITERS} and {READERS}, with a server for each member",
-            )
+            remedy = f"it needs the backends {WRITERS} and {READERS}, with a server for each member"
+            raise EnvironmentFailure(f"HAProxy rejected a command: {output[:500]}", remedy=remedy)
 
 
 def _state(server: str, *, on: bool) -> list[str]:

@@ -43,9 +43,8 @@ def gate(plan: Path, *, config: bool, state: Path | None) -> None:
         try:
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as error:
-            raise EnvironmentFailure(
-                f"the folder {folder} cannot be created ({error.strerror})", remedy="choose another one with --state"
-            ) from error
+            problem = f"the folder {folder} cannot be created ({error.strerror})"
+            raise EnvironmentFailure(problem, remedy="choose another one with --state") from error
         stopped = threading.Event()
         with Interruption(stopped=stopped):
             gatekeeper.run(stopped)
@@ -76,11 +75,8 @@ def example(*, out: Path) -> None:
     settings, registry = Settings.from_environment(), Registry()
     kept = ClusterProvisioner(settings, registry, lambda _: None).kept()
     if len(kept) != 2:
-        raise UsageError(
-            "the example needs exactly two kept clusters",
-            value=", ".join(kept) or "none",
-            remedy="k8sha up --cluster east=local --cluster west=local",
-        )
+        remedy = "k8sha up --cluster east=local --cluster west=local"
+        raise UsageError("the example needs exactly two kept clusters", value=", ".join(kept) or "none", remedy=remedy)
     stopped, folder = threading.Event(), RunFolder.create(settings)
     try:
         clusters = {

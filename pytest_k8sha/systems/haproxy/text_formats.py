@@ -107,11 +107,9 @@ def _references(
             has_colon = f"{name}:" in backends
             reason = f"the colon is part of the name `{name}:`" if has_colon else "there is no such backend"
             listed = ", ".join(islice(backends, LISTED_BACKENDS)) + (", …" if len(backends) > LISTED_BACKENDS else "")
-            yield mistake(
-                "unknown-backend",
-                message=f"{section} uses the backend {name}, but {reason}; HAProxy does not start",
-                remedy="remove the colon" if has_colon else f"define it, or use one of: {listed or 'none'}",
-            )
+            message = f"{section} uses the backend {name}, but {reason}; HAProxy does not start"
+            remedy = "remove the colon" if has_colon else f"define it, or use one of: {listed or 'none'}"
+            yield mistake("unknown-backend", message=message, remedy=remedy)
         elif name in backends and (section.mode, backends[name].mode) == ("http", "tcp"):
             message = f"HAProxy does not start, because {section} has mode http, and its backend {name} mode tcp"
             yield mistake("mode-mismatch", message=message, remedy="give both the same mode")

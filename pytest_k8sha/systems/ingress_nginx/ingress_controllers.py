@@ -60,14 +60,12 @@ def _read_instance(cluster: Cluster, controller: str) -> Nginx:
         for workload in cluster.snapshot.list("apps/v1", kind):
             for container in workload["spec"]["template"]["spec"]["containers"]:
                 arguments = [*(container.get("command") or []), *(container.get("args") or [])]
-                flags = {
-                    name: value for name, _, value in (argument.lstrip("-").partition("=") for argument in arguments)
-                }
+                pairs = (argument.lstrip("-").partition("=") for argument in arguments)
+                flags = {name: value for name, _, value in pairs}
                 default = CLASS_BY_DEFAULT if PROGRAM in arguments else ""
                 if flags.get("controller-class", default) == controller:
-                    config_map = flags.get("configmap", "").replace(
-                        "$(POD_NAMESPACE)", workload["metadata"]["namespace"]
-                    )
+                    namespace = workload["metadata"]["namespace"]
+                    config_map = flags.get("configmap", "").replace("$(POD_NAMESPACE)", namespace)
                     return Nginx(flags.get("annotations-prefix", Nginx.prefix), _read_config_map(cluster, config_map))
     return Nginx()
 

@@ -127,9 +127,8 @@ def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
             continue
         root, unmatched = config.parse(config.with_braces(file.text) if headers else file.text)
         if unmatched is not None:
-            yield SYNTAX.failed(
-                "unmatched-brace", file.at_line(unmatched), "this brace has no partner", "add or remove one"
-            )
+            message = "this brace has no partner"
+            yield SYNTAX.failed("unmatched-brace", file.at_line(unmatched), message, "add or remove one")
             continue
         instances += [Instance(file, root, block) for block in root.all("vrrp_instance")]
         if any(map(_tracks, root.all("vrrp_sync_group"))):
@@ -186,9 +185,8 @@ def _syntax(instance: Instance) -> Iterator[Finding]:
     for entry in block.entries("track_script"):
         if not instance.script(name := entry.arguments[0]) and "$" not in name:
             message = f"Keepalived does not track {name}, because no vrrp_script above the instance has that name"
-            yield instance.mistake(
-                SYNTAX, "unknown-script", entry.line, message, "define the script before the instance"
-            )
+            remedy = "define the script before the instance"
+            yield instance.mistake(SYNTAX, "unknown-script", entry.line, message, remedy)
     if len(instance.password) > PASSWORD_LENGTH and "$" not in instance.password:
         message = (
             f"Keepalived uses only the first {PASSWORD_LENGTH} characters of auth_pass, and sends them in plaintext"

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+from typing import Any
 
 from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 from pytest_k8sha.rules.tenancy.network.addons import first_spec
 
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.addons import Object
 
-
-def _subnet_filters(obj: Object) -> bool:
+def _subnet_filters(obj: Mapping[str, Any]) -> bool:
     spec = first_spec(obj)
     return bool(spec.get("private") or spec.get("acls")) or spec.get("vpc") not in {None, "", "ovn-cluster"}
 

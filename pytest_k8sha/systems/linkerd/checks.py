@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_terminated
 from pytest_k8sha.extension import Cause, Problem, Scope, check, labels_of, name_of, redact_text, value_at
-from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.model import is_terminated, require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.availability.storage import report_problems
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
@@ -100,11 +99,8 @@ def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:
 )
 def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
     scope = Scope(cluster.snapshot.of_kind)
-    objects = [
-        obj
-        for kind in (traffic_rules.ROUTE, traffic_rules.SPLIT, traffic_rules.PROFILE)
-        for obj in scope.objects(*kind)
-    ]
+    kinds = (traffic_rules.ROUTE, traffic_rules.SPLIT, traffic_rules.PROFILE)
+    objects = [obj for kind in kinds for obj in scope.objects(*kind)]
     objects = [obj for obj in objects if not namespaces or obj["metadata"]["namespace"] in namespaces]
     require(objects, "HTTPRoute, TrafficSplit or ServiceProfile of Linkerd")
     for obj in objects:

@@ -15,6 +15,7 @@ from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared
 from pytest_k8sha.rules.tenancy.network.conditions import (
     BySourceNamespace,
     Comparison,
+    Condition,
     Unknown,
     Variable,
     all_of,
@@ -32,7 +33,6 @@ from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.reachability import Workload
 
 GROUP = "policy.linkerd.io"
@@ -212,9 +212,8 @@ class Linkerd(Mesh):
         chosen, client = obj["spec"]["server"], obj["spec"]["client"]
         if chosen.get("name", name_of(server)) != name_of(server):
             return False
-        if "name" not in chosen and not Selector.model_validate(chosen.get("selector") or {}).matches(
-            labels_of(server)
-        ):
+        selector = chosen.get("selector") or {}
+        if "name" not in chosen and not Selector.model_validate(selector).matches(labels_of(server)):
             return False
         networks = _networks(client["networks"]) if client.get("networks") else True
         mesh_tls = client.get("meshTLS") or {}

@@ -108,13 +108,10 @@ def _profile_mistakes(profile: Object, scope: Scope) -> Iterator[Finding]:
 
 def _route_of(namespace: str, service: str, scope: Scope) -> str:
     """Returns the name of an HTTPRoute whose parent is a Service; empty if there is none."""
-    for route in (
-        route for group in (GROUP, GATEWAY_API) for route in scope.by_name(group, "HTTPRoute", namespace).values()
-    ):
+    target = namespace, service
+    routes = (r for group in (GROUP, GATEWAY_API) for r in scope.by_name(group, "HTTPRoute", namespace).values())
+    for route in routes:
         for parent in value_at(route, "spec.parentRefs") or ():
-            if _is_service(parent, "Gateway") and (parent.get("namespace", namespace), parent["name"]) == (
-                namespace,
-                service,
-            ):
+            if _is_service(parent, "Gateway") and (parent.get("namespace", namespace), parent["name"]) == target:
                 return name_of(route)
     return ""

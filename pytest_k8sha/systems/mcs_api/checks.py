@@ -162,13 +162,9 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
             if unmet and all(c["status"] == "Unknown" for c in unmet):
                 judge.unsure(subject, problems)
             else:
-                judge.that(
-                    not unmet,
-                    subject,
-                    seen=problems or ", ".join(f"{k} is {c['status']}" for k, c in conditions.items()),
-                    name=str(subject),
-                    code="export-condition:" + ",".join(sorted(c["type"] for c in unmet)),
-                )
+                summary = problems or ", ".join(f"{k} is {c['status']}" for k, c in conditions.items())
+                code = "export-condition:" + ",".join(sorted(c["type"] for c in unmet))
+                judge.that(not unmet, subject, seen=summary, name=str(subject), code=code)
 
 
 @check(
@@ -229,9 +225,8 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
                     "ClusterSet id under `ids` in the federation plan",
                 )
             elif shared & {*listed}:
-                judge.unsure(
-                    subject, f"names {', '.join(sorted(shared & {*listed}))}, an id that several clusters share"
-                )
+                reason = f"names {', '.join(sorted(shared & {*listed}))}, an id that several clusters share"
+                judge.unsure(subject, reason)
             elif unread:
                 judge.unsure(subject, f"names {', '.join(unread)}, whose exports could not be read")
             else:

@@ -109,12 +109,9 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
             )
             connection = connections.get(peer) or {"status": "missing"}
             reason = redact_text(connection.get("statusMessage")) if peer in connections else absent
-            judge.that(
-                connection["status"] == "connected",
-                ObjectRef.for_name(f"connection to cluster {peer}"),
-                seen=f"{connection['status']}: {reason}".removesuffix(": "),
-                code="not-connected",
-            )
+            subject = ObjectRef.for_name(f"connection to cluster {peer}")
+            state = f"{connection['status']}: {reason}".removesuffix(": ")
+            judge.that(connection["status"] == "connected", subject, seen=state, code="not-connected")
 
 
 @resource_check(
@@ -169,9 +166,8 @@ def check_broker(broker: Object) -> Iterator[Problem]:
     if not (networks := AddressRange("global", text, "").networks):
         yield Problem(f"{text!r} is not a CIDR", "invalid-range", "spec.globalnetCIDRRange")
     elif networks[0].num_addresses < 2 * size:
-        yield Problem(
-            f"{text} is too small for two clusters of {size} addresses", "range-too-small", "spec.globalnetCIDRRange"
-        )
+        message = f"{text} is too small for two clusters of {size} addresses"
+        yield Problem(message, "range-too-small", "spec.globalnetCIDRRange")
 
 
 CHECKS = [check_gateways, check_connections, check_settings, check_broker]

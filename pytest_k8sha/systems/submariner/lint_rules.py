@@ -21,12 +21,10 @@ def cluster_mistakes(cluster: Object, scope: Scope) -> Iterator[Finding]:
     for name, other in scope.by_name(GROUP, "Cluster", cluster["metadata"]["namespace"]).items():
         overlaps = overlaps_between(ranges_of(cluster), ranges_of(other), [*routed(cluster), *routed(other)])
         for entry, other_entry in overlaps[:1] if name < name_of(cluster) else ():
-            yield RANGES.failed(
-                f"clusters-overlap:{name}",
-                FieldPath(cluster, ("spec", FIELDS[entry.purpose])),
-                f"its {NOUNS[entry.purpose]} {entry.value} overlaps the {other_entry}",
-                "use separate ranges, or deploy the broker with Globalnet and join the clusters again",
-            )
+            at = FieldPath(cluster, ("spec", FIELDS[entry.purpose]))
+            message = f"its {NOUNS[entry.purpose]} {entry.value} overlaps the {other_entry}"
+            remedy = "use separate ranges, or deploy the broker with Globalnet and join the clusters again"
+            yield RANGES.failed(f"clusters-overlap:{name}", at, message, remedy)
 
 
 LINT_RULES = [LintRules.of(__name__)]

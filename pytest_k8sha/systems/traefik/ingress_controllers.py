@@ -42,18 +42,12 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
     if not (repeats_writes or retries):
         observation = f"its annotation {MIDDLEWARES} names no readable Middleware with spec.retry.attempts of 2 or more"
         return Finding.inconclusive(ingress, f"{observation}; whether its entry point has one is not known")
+    observation = "a Middleware retries"
+    if repeats_writes:
+        observation = "a POST whose response status is listed in spec.retry is sent twice"
+    remedy, code = "remove retryNonIdempotentMethod from spec.retry of its Middleware", "retries-non-idempotent"
     return Finding.that(
-        not repeats_writes,
-        ingress,
-        (
-            "a POST whose response status is listed in spec.retry is sent twice"
-            if repeats_writes
-            else "a Middleware retries"
-        ),
-        rule=RULE,
-        remedy="remove retryNonIdempotentMethod from spec.retry of its Middleware",
-        field="metadata.annotations",
-        code="retries-non-idempotent",
+        not repeats_writes, ingress, observation, rule=RULE, remedy=remedy, field="metadata.annotations", code=code
     )
 
 
