@@ -153,13 +153,10 @@ class AlertWatch(Poller):
             problem = str(error)
         notified, peers = set(), sent.peers if sent else 1
         if sent and not problem:
-            notified = {
-                name
-                for name in alerts_by_name
-                if alerts_by_name[name] and sent.arrived > self._sent_when_inactive[name].get(sent.process, inf)
-            }
             for name, alerts in alerts_by_name.items():
                 if not alerts:
                     self._sent_when_inactive[name][sent.process] = sent.arrived
+                elif sent.arrived > self._sent_when_inactive[name].get(sent.process, inf):
+                    notified.add(name)
         self.looks.append(Look(started, clock.now(), alerts_by_name, problem, frozenset(notified), uncounted, peers))
         return PERIOD

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -57,32 +58,16 @@ def judge_notifications(judge: Judge, alarm: AlertWatch, loss: Fault, restored: 
             if fired and not notified.bounded:
                 _report_missing_notification(judge, alert, fired, alarm.hushed(name, fired))
                 continue
-            within(
-                judge,
-                f"{name}, from the loss until a receiver is notified",
-                notified,
-                expected.fires,
-                _LATE_NOTIFICATION_REMEDY,
-                name=name,
-                code="notification-late",
-                about=alert,
-            )
+            within_limit = partial(within, judge, name=name, about=alert)
+            subject = f"{name}, from the loss until a receiver is notified"
+            within_limit(subject, notified, expected.fires, _LATE_NOTIFICATION_REMEDY, code="notification-late")
             before_restore = alarm.before(restored)
             if notified.bounded and before_restore and not before_restore.alerts[name]:
                 observation = "it was resolved while the cluster was still down"
                 judge.bad(alert, seen=observation, remedy=_EARLY_RESOLVE_REMEDY, code="alert-resolves-early")
             elif notified.bounded:
-                ended = alarm.ended(name, restored)
-                within(
-                    judge,
-                    f"{name}, until it ends after the return",
-                    ended,
-                    expected.ends,
-                    _LATE_RESOLVE_REMEDY,
-                    name=name,
-                    code="alert-resolves-late",
-                    about=alert,
-                )
+                subject, ended = f"{name}, until it ends after the return", alarm.ended(name, restored)
+                within_limit(subject, ended, expected.ends, _LATE_RESOLVE_REMEDY, code="alert-resolves-late")
 
 
 def _report_missing_notification(judge: Judge, alert: ObjectRef, fired: Look, suppression: str) -> None:
@@ -136,22 +121,14 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
     """
     source = monitor(plan, folder)
     rules, silences, receivers = source.rules(), source.silences(), source.receivers()
-    judge.that(
-        bool(receivers),
-        ObjectRef.for_name("Prometheus"),
-        seen=f"sends to {', '.join(receivers) or 'no Alertmanager'}",
-        remedy="name one under alerting.alertmanagers",
-        code="no-alertmanager",
-    )
+    summary, remedy = f"sends to {', '.join(receivers) or 'no Alertmanager'}", "name one under alerting.alertmanagers"
+    judge.that(bool(receivers), ObjectRef.for_name("Prometheus"), seen=summary, remedy=remedy, code="no-alertmanager")
     for name, expected in plan.expected.items():
         alert = ObjectRef.for_name(name)
         same_name = [(rule, _static_labels(rule)) for rule in rules if rule.name == name]
         # Alerts inherit their rule's labels, so a rule with another value is about another cluster.
-        matching = [
-            (rule, static)
-            for rule, static in same_name
-            if all(static.get(k, v) == v for k, v in expected.labels.items())
-        ]
+        pairs = expected.labels.items()
+        matching = [(rule, static) for rule, static in same_name if all(static.get(k, v) == v for k, v in pairs)]
         if not matching:
             other_labels = f"; {len(same_name)} of this name have other labels" if same_name else ""
             problem = f"Prometheus has no such rule among {len(rules)}{other_labels}"
@@ -163,9 +140,8 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
             silenced = next((silence.said for silence, hit in matches if hit), "")
             maybe_silenced = next((silence.said for silence, hit in matches if hit is None), "")
             if rule.health == "err":
-                judge.bad(
-                    alert, seen=f"its rule fails: {rule.problem}", remedy="fix its expression", code="alert-rule-error"
-                )
+                observation = f"its rule fails: {rule.problem}"
+                judge.bad(alert, seen=observation, remedy="fix its expression", code="alert-rule-error")
             elif rule.wait > expected.fires:
                 observation = f"its rule waits for {rule.wait:g} s, and {expected.fires:g} s are allowed in total"
                 judge.bad(alert, seen=observation, code="alert-rule-too-slow")

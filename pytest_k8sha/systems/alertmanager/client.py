@@ -48,19 +48,17 @@ class Silence:
 
     def hits(self, labels: Mapping[str, str]) -> bool | None:
         """Whether it silences an alert with these labels; None if that depends on other labels."""
-        matches = [_matches(labels.get(name), value, regex=regex) for name, value, regex, _ in self.matchers]
-        fits = [
-            None if match is None else match is equal for match, (*_, equal) in zip(matches, self.matchers, strict=True)
-        ]
+        fits = [_fits(labels.get(name), value, regex=regex, equal=equal) for name, value, regex, equal in self.matchers]
         if False in fits:
             return False
         return None if None in fits else True
 
 
-def _matches(actual: str | None, value: str, *, regex: bool) -> bool | None:
+def _fits(actual: str | None, value: str, *, regex: bool, equal: bool) -> bool | None:
     if actual is None:
         return None
-    return bool(re.fullmatch(value, actual)) if regex else actual == value
+    matches = bool(re.fullmatch(value, actual)) if regex else actual == value
+    return matches is equal
 
 
 @dataclass(frozen=True)

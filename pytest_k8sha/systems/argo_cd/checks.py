@@ -32,9 +32,8 @@ def _applications(application_set: Object, _: Scope) -> Iterator[Problem]:
     for application in applications:
         name, sync, health = application["name"], application.get("status"), value_at(application, "health.status")
         if sync in {"OutOfSync", "Unknown"} or health in {"Degraded", "Missing"}:
-            yield Problem(
-                f"its Application {name} has the sync status {sync} and the health {health}", f"not-synced:{name}"
-            )
+            message = f"its Application {name} has the sync status {sync} and the health {health}"
+            yield Problem(message, f"not-synced:{name}")
         elif (sync, health) != ("Synced", "Healthy"):
             pending.append(name)
     if value_at(application_set, "status.resourcesCount") not in {None, len(applications)}:

@@ -36,9 +36,8 @@ def application_set(obj: Object, _: Scope) -> Iterator[Finding]:
     for index, generator in enumerate(generators):
         if (count := len(value_at(generator, "matrix.generators") or [])) not in {0, 2}:  # 0 is a placeholder
             message = f"a matrix needs exactly two generators, and this one has {count}"
-            yield REJECTED.failed(
-                "matrix-size", at / "generators" / index, message, "combine two; nest a matrix for a third"
-            )
+            remedy = "combine two; nest a matrix for a third"
+            yield REJECTED.failed("matrix-size", at / "generators" / index, message, remedy)
     if overrides_template(spec):
         return
     destination, name = value_at(spec, "template.spec.destination") or {}, value_at(spec, "template.metadata.name")
@@ -73,9 +72,8 @@ def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
         dot, name = match.groups()
         if dot and not is_go:
             message = f"{match[0]} is left as text, because goTemplate is not set"
-            yield NOT_PLACED.failed(
-                "template-syntax", at, message, "set spec.goTemplate: true, or remove the dot", "warning"
-            )
+            remedy = "set spec.goTemplate: true, or remove the dot"
+            yield NOT_PLACED.failed("template-syntax", at, message, remedy, "warning")
         elif is_go and not dot and any(name in names for names in provided):
             message = f"with goTemplate, {match[0]} calls a function instead of reading the parameter"
             yield NOT_PLACED.failed("template-syntax", at, message, f"write a dot before {name}")
@@ -83,9 +81,8 @@ def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
             has_condition = re.search(r"\{\{-? *(?:if|with|range)\b", text)
             if not has_condition:
                 message = f"a generator has no parameter {name}"
-                yield NOT_PLACED.failed(
-                    f"unknown-parameter:{name}", at, message, f"use one of {', '.join(sorted(lacking[0]))}"
-                )
+                remedy = f"use one of {', '.join(sorted(lacking[0]))}"
+                yield NOT_PLACED.failed(f"unknown-parameter:{name}", at, message, remedy)
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -101,13 +101,9 @@ def _fixes_pod_security(spec: Object, name: str) -> bool:
     forbidden = options.get("forbiddenLabels") or {}
     metadata = [options.get("additionalMetadata") or {}, options.get("requiredMetadata") or {}]
     metadata += [e for e in options.get("additionalMetadataList") or [] if _covers_tenant(e, name, forbidden)]
-    patterns = [
-        key
-        for rule in spec.get("rules") or []
-        if _covers_tenant(rule, name, forbidden)
-        for entry in value_at(rule, "enforce.metadata") or []
-        for key in entry.get("labels") or {}
-    ]
+    rules = [rule for rule in spec.get("rules") or [] if _covers_tenant(rule, name, forbidden)]
+    entries = [entry for rule in rules for entry in value_at(rule, "enforce.metadata") or []]
+    patterns = [key for entry in entries for key in entry.get("labels") or {}]
     return bool(
         options.get("managedMetadataOnly")
         or ENFORCE in (forbidden.get("denied") or ())

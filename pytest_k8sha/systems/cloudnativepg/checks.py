@@ -136,15 +136,12 @@ def _archiving(database: Object) -> Iterator[Finding]:
 
 def _last_attempt(database: Object, backups: Sequence[Object]) -> Iterator[Finding]:
     """Yields a failure if a backup has failed since the last successful one."""
-    failures = [
-        (
-            backup["metadata"]["creationTimestamp"],
-            f"Backup {backup['metadata']['name']}: "
-            + (redact_text(_status(backup).get("error")) or _status(backup)["phase"]),
-        )
-        for backup in backups
-        if _status(backup).get("phase") in FAILED_PHASES
-    ]
+    failures = []
+    for backup in backups:
+        status, meta = _status(backup), backup["metadata"]
+        if status.get("phase") in FAILED_PHASES:
+            reason = redact_text(status.get("error")) or status["phase"]
+            failures.append((meta["creationTimestamp"], f"Backup {meta['name']}: {reason}"))
     condition, last = _condition(database, LAST_BACKUP), _last_success(database, backups)
     if condition.get("status") == "False" and condition.get("reason") != STARTED:
         message = redact_text(condition.get("message")) or f"{LAST_BACKUP} is False"

@@ -46,12 +46,8 @@ class ClusterAutoscaler(NodeAutoscaler):
         accepted = [admits(node, pod.get("tolerations") or []) and node_affinity.matches(pod, node) for node in workers]
         # It is not known which group a node belongs to, so this must hold for every assignment.
         all_managed = sum(group.size for group in self.groups) >= len(workers)
-        if (
-            key == HOST
-            and any(accepted)
-            and spare
-            and (sum(spare) if all(accepted) else all_managed * min(spare)) >= needed
-        ):
+        may_add = key == HOST and any(accepted) and spare
+        if may_add and (sum(spare) if all(accepted) else all_managed * min(spare)) >= needed:
             return Growth(needed, "Cluster Autoscaler can add a node")
         if sum(group.max_size - group.size for group in groups) < needed:
             return Growth(reason="the node groups of Cluster Autoscaler are too close to their maxSize")

@@ -21,24 +21,20 @@ class Flux(GitEngine):
 
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
         source, order = self.source, list(self.clusters)
-        return [
-            hub_object(
-                "kustomize.toolkit.fluxcd.io/v1",
-                "Kustomization",
-                f"{self.namespace}-{order.index(cluster)}",
-                source.namespace or "flux-system",
-                {
-                    "interval": "1m",
-                    "prune": True,
-                    "sourceRef": {"kind": "GitRepository", "name": source.repository},
-                    "path": source.path,
-                    "kubeConfig": {"secretRef": {"name": f"{self.id_of(cluster)}-kubeconfig"}},
-                    "targetNamespace": self.namespace,
-                    "patches": self.patches(objects, placement, cluster),
-                },
-            )
-            for cluster in placement.clusters
-        ]
+        namespace, manifests = source.namespace or "flux-system", []
+        for cluster in placement.clusters:
+            spec = {
+                "interval": "1m",
+                "prune": True,
+                "sourceRef": {"kind": "GitRepository", "name": source.repository},
+                "path": source.path,
+                "kubeConfig": {"secretRef": {"name": f"{self.id_of(cluster)}-kubeconfig"}},
+                "targetNamespace": self.namespace,
+                "patches": self.patches(objects, placement, cluster),
+            }
+            name = f"{self.namespace}-{order.index(cluster)}"
+            manifests.append(hub_object("kustomize.toolkit.fluxcd.io/v1", "Kustomization", name, namespace, spec))
+        return manifests
 
 
 FEDERATION_ENGINES = [Flux]

@@ -24,9 +24,8 @@ def release(obj: Object, scope: Scope) -> Iterator[Finding]:
         yield NOT_PLACED.failed("dependency-cycle", at / "dependsOn", message, "remove one dependency of the cycle")
     if "kubeConfig" in spec and len({"secretRef", "configMapRef"} & spec["kubeConfig"].keys()) != 1:
         message = "the API server rejects it: kubeConfig needs exactly one of secretRef and configMapRef"
-        yield REJECTED.failed(
-            "invalid-kubeconfig", at / "kubeConfig", message, "name the cluster's kubeconfig under secretRef.name"
-        )
+        remedy = "name the cluster's kubeconfig under secretRef.name"
+        yield REJECTED.failed("invalid-kubeconfig", at / "kubeConfig", message, remedy)
     if obj["kind"] == "Kustomization" and spec.get("kubeConfig") and spec.get("sourceRef"):
         siblings = scope.by_name(KUSTOMIZE, "Kustomization", obj["metadata"]["namespace"])
         if twin := next(

@@ -26,18 +26,14 @@ def _template(template: Object, scope: Scope) -> Iterator[Finding]:
     if not kind:
         return
     if name_of(template) != kind.lower():
-        yield POLICY_NOT_LOADED.failed(
-            "name-differs-from-kind",
-            FieldPath(template, ("metadata", "name")),
-            f"Gatekeeper rejects a template whose name is not its kind in lower case, so no {kind} can be created",
-            f"write {kind.lower()}",
-        )
+        at = FieldPath(template, ("metadata", "name"))
+        message = f"Gatekeeper rejects a template whose name is not its kind in lower case, so no {kind} can be created"
+        yield POLICY_NOT_LOADED.failed("name-differs-from-kind", at, message, f"write {kind.lower()}")
     prefix_lists: list[str] = []
     for index, target in enumerate(value_at(template, "spec.targets") or []):
         rego = _COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), target.get("rego") or "")
-        yield from _rego(
-            rego, "".join(target.get("libs") or ()), FieldPath(template, ("spec", "targets", index, "rego"))
-        )
+        at = FieldPath(template, ("spec", "targets", index, "rego"))
+        yield from _rego(rego, "".join(target.get("libs") or ()), at)
         prefix_lists += [
             parameter
             for variable, parameter in _PREFIX_LIST.findall(rego)
@@ -55,20 +51,15 @@ def _rego(rego: str, libraries: str, at: FieldPath) -> Iterator[Finding]:
     containers = re.search(r"spec\.containers\[", rego)
     missing = [field for field in ("initContainers", "ephemeralContainers") if field not in rego + libraries]
     if containers and missing and re.search(r"\.(image|securityContext)\b", rego):
-        yield POLICY_GAP.failed(
-            f"containers-not-checked:{','.join(missing)}",
-            at.at_line(rego.count("\n", 0, containers.start())),
-            f"the policy does not read {' or '.join(missing)}, so it admits any such container",
-            f"apply the same condition to {' and '.join(f'spec.{field}' for field in missing)}",
-        )
+        line = at.at_line(rego.count("\n", 0, containers.start()))
+        message = f"the policy does not read {' or '.join(missing)}, so it admits any such container"
+        remedy = f"apply the same condition to {' and '.join(f'spec.{field}' for field in missing)}"
+        yield POLICY_GAP.failed(f"containers-not-checked:{','.join(missing)}", line, message, remedy)
     if call := re.search(r"(?<![\w.])(any|all|re_match)\(", rego):
-        yield POLICY_NOT_LOADED.failed(
-            f"deprecated-function:{call[1]}",
-            at.at_line(rego.count("\n", 0, call.start())),
-            f"{call[1]}() is deprecated, and does not compile as Rego v1",
-            "use regex.match()" if call[1] == "re_match" else "use a helper rule, or count() on a comprehension",
-            "note",
-        )
+        line = at.at_line(rego.count("\n", 0, call.start()))
+        message = f"{call[1]}() is deprecated, and does not compile as Rego v1"
+        remedy = "use regex.match()" if call[1] == "re_match" else "use a helper rule, or count() on a comprehension"
+        yield POLICY_NOT_LOADED.failed(f"deprecated-function:{call[1]}", line, message, remedy, "note")
 
 
 def _parameters(constraint: Object, template: Object) -> Iterator[Finding]:
@@ -77,13 +68,10 @@ def _parameters(constraint: Object, template: Object) -> Iterator[Finding]:
     is_open = schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("additionalProperties")
     for name in value_at(constraint, "spec.parameters") or {} if declared and not is_open else ():
         if name not in declared:
-            yield POLICY_NOT_LOADED.failed(
-                f"unknown-parameter:{name}",
-                FieldPath(constraint, ("spec", "parameters", name)),
-                f"ConstraintTemplate {name_of(template)} does not declare the parameter {name}",
-                f"write {' or '.join(get_close_matches(name, declared, n=1) or declared)}",
-                "warning",
-            )
+            at = FieldPath(constraint, ("spec", "parameters", name))
+            message = f"ConstraintTemplate {name_of(template)} does not declare the parameter {name}"
+            remedy = f"write {' or '.join(get_close_matches(name, declared, n=1) or declared)}"
+            yield POLICY_NOT_LOADED.failed(f"unknown-parameter:{name}", at, message, remedy, "warning")
 
 
 def _match(constraint: Object, scope: Scope) -> Iterator[Finding]:

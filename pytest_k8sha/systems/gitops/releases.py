@@ -6,8 +6,8 @@ import posixpath
 from typing import Any
 
 from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.extension import ReleaseKind
 from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Objects, Release
-from pytest_k8sha.rules.lint.skipped import ReleaseKind
 
 BOOTSTRAP = "flux-system"
 """The GitRepository that ``flux bootstrap`` creates for the repository itself."""

@@ -28,11 +28,8 @@ def _member(member: Object, _: Scope) -> Iterator[Problem]:
 def _binding(binding: Object, _: Scope) -> Iterator[Problem]:
     """The binding of a dependency has no placement: it follows the workloads that require it."""
     spec, states = binding["spec"], value_at(binding, "status.aggregatedStatus") or []
-    if spec.get("placement") and (
-        problems := list(
-            unmet(binding, "Scheduled", remedy="make the placement of its policy select a ready cluster with room")
-        )
-    ):
+    remedy = "make the placement of its policy select a ready cluster with room"
+    if spec.get("placement") and (problems := list(unmet(binding, "Scheduled", remedy=remedy))):
         yield from problems
     elif value_at(spec, "suspension.dispatching") or value_at(spec, "suspension.dispatchingOnClusters"):
         yield Problem("its dispatching is suspended", "suspended", remedy="remove spec.suspension from its policy")

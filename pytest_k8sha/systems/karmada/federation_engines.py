@@ -38,10 +38,8 @@ class Karmada(HubEngine):
         kinds = [f"kind:{plural}.{SERVICES}" for plural in ("serviceexports", "serviceimports")]
         for name in self.members() if feature == "discovery" else ():
             if self.clusters[name].capabilities.missing(kinds):
-                raise NotEvaluated(
-                    f"cluster {name} does not serve ServiceExport and ServiceImport",
-                    remedy="propagate the two CRDs from the hub with a ClusterPropagationPolicy",
-                )
+                remedy = "propagate the two CRDs from the hub with a ClusterPropagationPolicy"
+                raise NotEvaluated(f"cluster {name} does not serve ServiceExport and ServiceImport", remedy=remedy)
 
     def render_namespace(self, namespace: Object) -> list[Object]:
         return [{**namespace, "metadata": {**namespace["metadata"], "labels": {KEEP_ON_HUB: "true"}}}]
@@ -84,16 +82,11 @@ class Karmada(HubEngine):
         return hub_object(POLICY, "PropagationPolicy", f"{name_of(obj)}-{obj['kind'].lower()}", self.namespace, spec)
 
     def _overrides(self, obj: Object, placement: Placement) -> list[Object]:
-        rules = [
-            {
-                "targetCluster": self._select(cluster),
-                "overriders": {
-                    "plaintext": [{"operator": "add", "path": path, "value": value} for path, value in patch]
-                },
-            }
-            for cluster in placement.clusters
-            if (patch := placement.patch(obj, cluster))
-        ]
+        rules = []
+        for cluster in placement.clusters:
+            if patch := placement.patch(obj, cluster):
+                steps = [{"operator": "add", "path": path, "value": value} for path, value in patch]
+                rules.append({"targetCluster": self._select(cluster), "overriders": {"plaintext": steps}})
         spec = {"resourceSelectors": [_reference(obj)], "overrideRules": rules}
         name = f"{name_of(obj)}-{obj['kind'].lower()}"
         return [hub_object(POLICY, "OverridePolicy", name, self.namespace, spec)] if rules else []

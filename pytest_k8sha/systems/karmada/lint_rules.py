@@ -77,9 +77,8 @@ def _weights(policy: Object, names: set[str] | None, at: FieldPath) -> Iterator[
     if weights and (not is_divided(policy) or scheduling.get("replicaDivisionPreference") == "Aggregated"):
         mode = "Aggregated" if is_divided(policy) else "Duplicated"
         remedy = "set replicaSchedulingType: Divided and replicaDivisionPreference: Weighted, or remove the weights"
-        yield BAD_DIVISION.failed(
-            "weights-ignored", at, f"Karmada ignores the weights of a {mode} placement", remedy, "warning"
-        )
+        message = f"Karmada ignores the weights of a {mode} placement"
+        yield BAD_DIVISION.failed("weights-ignored", at, message, remedy, "warning")
     elif weights and value_at(scheduling, "weightPreference.dynamicWeight"):
         message = "Karmada ignores staticWeightList, because dynamicWeight is set"
         yield BAD_DIVISION.failed("weights-ignored", at, message, "remove one of them", "warning")
@@ -120,9 +119,8 @@ def override(policy: Object, scope: Scope) -> Iterator[Finding]:
                 f"it overrides {', '.join(sorted(targets))}, but the PropagationPolicy {source} selects only "
                 f"{', '.join(sorted(names))}"
             )
-            yield BAD_OVERRIDE.failed(
-                "cluster-not-placed", at / index, message, "correct the name of the cluster", "warning"
-            )
+            remedy = "correct the name of the cluster"
+            yield BAD_OVERRIDE.failed("cluster-not-placed", at / index, message, remedy, "warning")
         elif is_divided(sources[0]) and any(
             s["path"] == "/spec/replicas" for s in value_at(rule, "overriders.plaintext") or []
         ):
@@ -130,9 +128,8 @@ def override(policy: Object, scope: Scope) -> Iterator[Finding]:
                 f"it fixes the replicas that the PropagationPolicy {source} divides, so that cluster takes no further "
                 "replicas when another is lost"
             )
-            yield NO_FAILOVER.failed(
-                "replicas-overridden", at / index, message, "remove the override, and use weights", "warning"
-            )
+            remedy = "remove the override, and use weights"
+            yield NO_FAILOVER.failed("replicas-overridden", at / index, message, remedy, "warning")
 
 
 @lint_rule(NO_FAILOVER, kinds=[(POLICY, "ClusterTaintPolicy")])

@@ -77,11 +77,8 @@ class Karpenter(NodeAutoscaler):
         reason = (
             "a disruption budget of 0 nodes keeps Karpenter from replacing drifted nodes, but does not block drains"
         )
-        return (
-            Finding.skipped(name, reason, about=pool.obj)
-            for name, pool in self._pools.items()
-            if pool.blocks_disruption
-        )
+        blocking = {name: pool for name, pool in self._pools.items() if pool.blocks_disruption}
+        return (Finding.skipped(name, reason, about=pool.obj) for name, pool in blocking.items())
 
     @cached_property
     def _pool_names(self) -> dict[str, str]:

@@ -46,9 +46,8 @@ class KcpModel(GuestModel):
         admin, is_new = filled.personas.get("admin"), filled.template is not None
         if not (admin and (admin.user or (admin.kubeconfig and not is_new))):
             remedy = "set personas.admin to a user, or for an existing workspace to a kubeconfig"
-            raise UsageError(
-                "a kcp workspace needs the identity of its administrator", value=filled.name, remedy=remedy
-            )
+            problem = "a kcp workspace needs the identity of its administrator"
+            raise UsageError(problem, value=filled.name, remedy=remedy)
         return [filled]
 
     def install(self, guest: Guest) -> None:

@@ -37,9 +37,8 @@ def _problems(obj: Object) -> Iterator[AutoscalerProblem]:
             observation = (
                 f"ScaledObject {obj['metadata']['name']} is not ready: {redact_text(condition.get('message'))}"
             )
-            yield AutoscalerProblem(
-                "scaled-object-not-ready", observation, "correct its spec.triggers or their credentials", "spec"
-            )
+            remedy = "correct its spec.triggers or their credentials"
+            yield AutoscalerProblem("scaled-object-not-ready", observation, remedy, "spec")
 
 
 KEDA = AutoscalerGenerator(

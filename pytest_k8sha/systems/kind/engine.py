@@ -72,10 +72,8 @@ class Engine:
             if not problem:
                 return cls(name)
             problems.append(f"{name}: {problem}")
-        raise EnvironmentFailure(
-            f"no container engine answers ({'; '.join(problems)})",
-            remedy="install Docker or Podman, start it, and check that this user has access to it (`docker info`)",
-        )
+        remedy = "install Docker or Podman, start it, and check that this user has access to it (`docker info`)"
+        raise EnvironmentFailure(f"no container engine answers ({'; '.join(problems)})", remedy=remedy)
 
     def problem(self) -> str:
         """Why it cannot be used; empty when it answers."""
@@ -159,10 +157,8 @@ class Engine:
             wait.eventually(lambda: not self.names(cluster), what="the containers are gone", timeout=_GONE)
         remaining = self.names(cluster)
         if remaining:
-            raise EnvironmentFailure(
-                f"containers of the kind cluster {cluster} cannot be removed: {', '.join(remaining)}",
-                remedy=commands.command("{} rm -f -v {}", self.name, remaining),
-            )
+            problem = f"containers of the kind cluster {cluster} cannot be removed: {', '.join(remaining)}"
+            raise EnvironmentFailure(problem, remedy=commands.command("{} rm -f -v {}", self.name, remaining))
         volumes = self.run("volume", "ls", "-q", "--filter", f"label={CLUSTER_LABEL}={cluster}", timeout=_ANSWER)
         if volumes.stdout.split():
             self.run("volume", "rm", *volumes.stdout.split(), check=False)

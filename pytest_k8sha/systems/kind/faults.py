@@ -6,8 +6,7 @@ import json
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import wait
-from pytest_k8sha.extension import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
+from pytest_k8sha.extension import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout, eventually
 from pytest_k8sha.systems.kind.engine import CONTROL_PLANE, Engine, NodeContainer
 from pytest_k8sha.systems.kind.node_processes import NodeProcesses
 from pytest_k8sha.systems.kind.partitions import Partitions
@@ -64,7 +63,7 @@ class KindFaults:
 
         if done.code:  # Docker gives up after twelve seconds, and all that runs in a node may take longer to end
             condition = f"the container of {node} has ended"
-            wait.eventually(ended, what=condition, timeout=_GRACE, describe=lambda _: done.stderr.strip())
+            eventually(ended, what=condition, timeout=_GRACE, describe=lambda _: done.stderr.strip())
 
     def resume_heartbeat(self, node: str) -> None:
         self._up(self._node(node, self._nodes()))
@@ -196,7 +195,7 @@ class KindFaults:
         for node in self._control_planes():
             for component in COMPONENTS:
                 self._until_running(node.name, component, _HEAL)
-            wait.eventually(
+            eventually(
                 lambda name=node.name: self._is_ready(name),  # type: ignore[misc]
                 what=f"the API server on {node.name} is ready",
                 timeout=_HEAL,
@@ -277,8 +276,8 @@ class KindFaults:
             lease = self._ask(control_plane, path)
             return str(json.loads(lease)["spec"]["renewTime"]) if lease else ""
 
-        before = wait.eventually(renewed, what=f"the lease of {node} can be read", timeout=_HEAL)
-        wait.eventually(
+        before = eventually(renewed, what=f"the lease of {node} can be read", timeout=_HEAL)
+        eventually(
             renewed,
             what=f"{node} renews its lease",
             timeout=_HEAL,
@@ -286,7 +285,7 @@ class KindFaults:
         )
 
     def _until_gone(self, node: str, component: str, timeout: float) -> None:
-        wait.eventually(
+        eventually(
             lambda: not self._runs(node, component),
             what=f"{component} on {node} is gone",
             timeout=timeout,
@@ -294,7 +293,7 @@ class KindFaults:
         )
 
     def _until_running(self, node: str, component: str, timeout: float) -> None:
-        wait.eventually(
+        eventually(
             lambda: self._runs(node, component),
             what=f"{component} on {node} runs",
             timeout=timeout,

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import wait
-from pytest_k8sha.extension import EnvironmentFailure
+from pytest_k8sha.extension import EnvironmentFailure, eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.kind.engine import Engine
@@ -34,7 +33,7 @@ class NodeProcesses:
             self._engine.execute(node, "systemctl", "start", "--no-block", _UNIT, check=False)
             return self._engine.execute(node, "systemctl", "is-active", "--quiet", _UNIT, check=False).code == 0
 
-        wait.eventually(active, what=f"the kubelet on {node} is active", timeout=_DEADLINE, interval=0.3)
+        eventually(active, what=f"the kubelet on {node} is active", timeout=_DEADLINE, interval=0.3)
 
     def kill(self, node: str, container: str) -> None:
         """SIGKILL to every process of a container; its kubelet makes another one. Raises `ProgramFailed` when it does
@@ -60,7 +59,7 @@ class NodeProcesses:
             return not new_pids
 
         condition = f"every process of the container {container} is stopped"
-        wait.eventually(all_are, what=condition, timeout=_DEADLINE, interval=0.01)
+        eventually(all_are, what=condition, timeout=_DEADLINE, interval=0.01)
 
     def thaw(self, node: str, container: str) -> None:
         """Nothing happens when the container is gone."""

@@ -37,11 +37,8 @@ def preflight(engine: str = "") -> list[Prerequisite]:
     try:
         info = chosen.info
     except (K8shaError, ValueError) as error:
-        return [
-            *needs,
-            *_inotify(),
-            Prerequisite("engine's facts", False, str(error), "see `docker info`", needed=False),
-        ]
+        unknown = Prerequisite("engine's facts", False, str(error), "see `docker info`", needed=False)
+        return [*needs, *_inotify(), unknown]
     store = info.get("store") or {}
     root = info.get("DockerRootDir") or store.get("graphRoot") or ""
     version = str(info.get("CgroupVersion") or (info.get("host") or {}).get("cgroupVersion") or "").removeprefix("v")
@@ -98,11 +95,8 @@ def _disk(root: str) -> list[Prerequisite]:
     if not root or not Path(root).exists():
         return []
     free = shutil.disk_usage(root).free
-    return [
-        Prerequisite(
-            "disk", free >= DISK_BYTES, f"{free // 2**20} MiB free in {root}", f"{DISK_BYTES // 2**20} MiB required"
-        )
-    ]
+    detail, remedy = f"{free // 2**20} MiB free in {root}", f"{DISK_BYTES // 2**20} MiB required"
+    return [Prerequisite("disk", free >= DISK_BYTES, detail, remedy)]
 
 
 def _inotify(folder: Path = _INOTIFY_FOLDER) -> list[Prerequisite]:

@@ -350,14 +350,8 @@ def _unready(client: Client) -> list[str]:
         replicas = status.get("desiredNumberScheduled", workload["spec"].get("replicas", 1))
         return int(status.get("numberReady", status.get("readyReplicas")) or 0) < int(replicas)
 
-    workloads = [
-        workload for kind in ("deployments", "daemonsets") for workload in client.get(f"/apis/apps/v1/{kind}")["items"]
-    ]
-    return [
-        f"{workload['metadata']['namespace']}/{workload['metadata']['name']}"
-        for workload in workloads
-        if lacks(workload)
-    ]
+    workloads = [obj for kind in ("deployments", "daemonsets") for obj in client.get(f"/apis/apps/v1/{kind}")["items"]]
+    return [f"{obj['metadata']['namespace']}/{obj['metadata']['name']}" for obj in workloads if lacks(obj)]
 
 
 def _cluster(state: ClusterState) -> str:

@@ -20,11 +20,9 @@ def connect(engine: str, first: Sequence[Object], second: Sequence[Object]) -> N
     Raises `UsageError`, before any change, where two nodes give their pods the same addresses."""
     for node, peer in product(first, second):
         if ip_network(node["spec"]["podCIDR"]).overlaps(ip_network(peer["spec"]["podCIDR"])):
-            raise UsageError(
-                "the pods of both clusters have the same addresses",
-                value=node["spec"]["podCIDR"],
-                remedy="give each cluster a subnet of its own, such as west=kind,subnet=1",
-            )
+            problem = "the pods of both clusters have the same addresses"
+            remedy = "give each cluster a subnet of its own, such as west=kind,subnet=1"
+            raise UsageError(problem, value=node["spec"]["podCIDR"], remedy=remedy)
     for node, peer in (*product(first, second), *product(second, first)):
         gateway = next(entry["address"] for entry in peer["status"]["addresses"] if entry["type"] == "InternalIP")
         Engine(engine).execute(

@@ -38,12 +38,8 @@ class KubeFed(HubEngine):
             spec: Object = {"template": {key: obj[key] for key in obj.keys() - {"apiVersion", "kind", "metadata"}}}
             if placement.weights and obj["kind"] == "Deployment":  # the scheduler writes placement and overrides
                 weights = {self.id_of(cluster): {"weight": weight} for cluster, weight in placement.weights.items()}
-                preference = {
-                    "targetKind": kind,
-                    "totalReplicas": obj["spec"]["replicas"],
-                    "rebalance": True,
-                    "clusters": weights,
-                }
+                total = obj["spec"]["replicas"]
+                preference = {"targetKind": kind, "totalReplicas": total, "rebalance": True, "clusters": weights}
                 manifests.append(
                     hub_object(_SCHEDULING, "ReplicaSchedulingPreference", name, self.namespace, preference)
                 )

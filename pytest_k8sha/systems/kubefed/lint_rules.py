@@ -46,15 +46,12 @@ def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
         yield NOT_PLACED.failed("annotations-dropped", at / "template" / "metadata" / "annotations", message, remedy)
     preference = _preference_of(obj, scope)
     clusters, selector = value_at(spec, "placement.clusters"), value_at(spec, "placement.clusterSelector")
+    intersects = value_at(preference, "spec.intersectWithClusterSelector")
     if preference is None and not clusters and selector is None:
         message = "its placement selects no cluster"
         remedy = "list the clusters under placement.clusters, or select all with placement.clusterSelector: {}"
         yield NOT_PLACED.failed("no-cluster", at / "placement", message, remedy, "warning")
-    elif (
-        selector
-        and (clusters is not None or preference)
-        and not value_at(preference, "spec.intersectWithClusterSelector")
-    ):
+    elif selector and (clusters is not None or preference) and not intersects:
         cause = f"its {PREFERENCE} writes placement.clusters" if preference else "placement.clusters is set"
         remedy = (
             f"set intersectWithClusterSelector: true in the {PREFERENCE}, and give the FederatedNamespace a "
@@ -98,11 +95,8 @@ def _missing_paths(template: Object, cluster: str, steps: list[Object], at: Fiel
             continue
         shown = redact_text(path, "path")
         code, location = f"missing-path:{cluster}:{shown}", at / index
-        if (
-            operation != "replace"
-            or path.rpartition("/")[2].isdigit()
-            or not _applies(target, Step(op="add", path=path, value=step.get("value")))
-        ):
+        replaces_field = operation == "replace" and not path.rpartition("/")[2].isdigit()
+        if not (replaces_field and _applies(target, Step(op="add", path=path, value=step.get("value")))):
             message = f"the override of {cluster} fails, because the template has no place for {shown}"
             yield BAD_OVERRIDE.failed(code, location, message, "correct the path, or add its parent to the template")
         elif path != REPLICAS:  # KubeFed's own scheduler writes this one
@@ -134,9 +128,8 @@ def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
     if target is None:
         if targets:
             message = f"it applies only to a {kind} of the same name, and there are only {', '.join(sorted(targets))}"
-            yield BAD_DIVISION.failed(
-                "no-target", FieldPath(obj, ("metadata", "name")), message, f"give it the name of the {kind}", "warning"
-            )
+            remedy = f"give it the name of the {kind}"
+            yield BAD_DIVISION.failed("no-target", FieldPath(obj, ("metadata", "name")), message, remedy, "warning")
         return
     selecting = (target, scope.by_name(TYPES, "FederatedNamespace", namespace).get(namespace))
     lacking = [o["kind"] for o in selecting if o and value_at(o, "spec.placement.clusterSelector") is None]

@@ -71,9 +71,8 @@ def container_mistakes(container: Container) -> Iterator[Finding]:
     at = container.location / ("args" if container.spec.get("args") else "command")
     if _flag(container, "--validate") == "false":
         message = "with --validate=false, Polaris denies nothing"
-        yield POLICY_GAP.failed(
-            "not-validating", at, message, "first correct what polaris audit reports, then remove it"
-        )
+        remedy = "first correct what polaris audit reports, then remove it"
+        yield POLICY_GAP.failed("not-validating", at, message, remedy)
         return
     if not _is_on(container, "--disallow-exemptions", "--disallow-annotation-exemptions"):
         message = f"a workload with the annotation {EXEMPT.key}=true skips all checks, and its author can set it"
@@ -150,12 +149,10 @@ def registration_mistakes(configuration: Object, _: Scope) -> Iterator[Finding]:
         rule = AdmissionRule(WEBHOOK, webhook, tuple(webhook.get("rules") or ()), "")
         owners = (*WORKLOADS, ("", "replicationcontrollers"))
         if missing := [resource for group, resource in owners if "CREATE" not in rule.operations(group, resource)]:
-            yield POLICY_GAP.failed(
-                f"owner-not-validated:{','.join(missing)}",
-                FieldPath(configuration, ("webhooks", index, "rules")),
-                f"Polaris does not see {', '.join(missing)}, and skips the pods that they own",
-                f"add {', '.join(missing)} to the rules, for CREATE and UPDATE",
-            )
+            at = FieldPath(configuration, ("webhooks", index, "rules"))
+            message = f"Polaris does not see {', '.join(missing)}, and skips the pods that they own"
+            remedy = f"add {', '.join(missing)} to the rules, for CREATE and UPDATE"
+            yield POLICY_GAP.failed(f"owner-not-validated:{','.join(missing)}", at, message, remedy)
 
 
 @lint_rule(POLICY_NOT_LOADED, POLICY_GAP, kinds=[("apps", "Deployment")])

@@ -176,9 +176,8 @@ def status_problems(server: Object) -> Iterator[Problem]:
     for name in ("Available", "Reconciled"):
         state, generation = condition(server, name), server["metadata"].get("generation", 0)
         if not state:
-            yield Problem(
-                f"it has no condition {name}", "no-status", remedy="check that the operator runs and watches it"
-            )
+            message = f"it has no condition {name}"
+            yield Problem(message, "no-status", remedy="check that the operator runs and watches it")
             return
         if state.get("status") != "True":
             reason = f" ({state['reason']})" if state.get("reason") else ""

@@ -142,10 +142,7 @@ def target_ports(monitor: Object, scope: Scope) -> set[str] | None:
             (pod.namespace, pod.labels, [port for c in pod.containers for port in c.spec.get("ports") or []])
             for pod in scope.pods
         ]
-    selected = [
-        ports
-        for namespace, labels, ports in targets
-        if (namespace in namespaces or value_at(spec, "namespaceSelector.any"))
-        and selects(spec.get("selector"), labels)
-    ]
+    is_everywhere = value_at(spec, "namespaceSelector.any")
+    candidates = [(labels, ports) for namespace, labels, ports in targets if namespace in namespaces or is_everywhere]
+    selected = [ports for labels, ports in candidates if selects(spec.get("selector"), labels)]
     return {port["name"] for ports in selected for port in ports if port.get("name")} if selected else None

@@ -148,9 +148,8 @@ def _namespace_problems(
     for entry in json.loads(annotations_of(namespace).get(STATUS_ANNOTATION) or "{}").get("Conditions") or []:
         if (entry.get("Type"), entry.get("Status")) == ("ResourceQuotaValidated", "False"):
             remedy = "raise the project's quota, or lower that of one of its namespaces"
-            yield Problem(
-                f"its quota does not fit: {redact_text(entry.get('Message'))}", "quota-does-not-fit", remedy=remedy
-            )
+            message = f"its quota does not fit: {redact_text(entry.get('Message'))}"
+            yield Problem(message, "quota-does-not-fit", remedy=remedy)
 
 
 def _overdrawn(project: Object, quotas: Sequence[Object]) -> Iterator[Problem]:

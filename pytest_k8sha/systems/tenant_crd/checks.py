@@ -33,9 +33,8 @@ def check_spec(tenant: Object) -> Iterator[Problem]:
     spec = normalized(tenant, ()).get("spec") or {}
     field = "spec.resourceQuota" if has_handbook_schema(tenant) else "spec.quota"
     if not spec.get("quota"):
-        yield Problem(
-            "it has no quota", "no-quota", field, remedy="limit CPU, memory, storage and pods above their usage"
-        )
+        remedy = "limit CPU, memory, storage and pods above their usage"
+        yield Problem("it has no quota", "no-quota", field, remedy=remedy)
     for name, amount in (spec.get("quota") or {}).items():
         if not is_quantity(amount):
             message = f"its quota of {name} is {amount!r}, which is not a quantity"

@@ -38,12 +38,8 @@ class HostNetwork:
     def blocked(self) -> Iterator[Gap]:
         """Yields the connections that the vcluster needs and does not get."""
         isolating = [p for p in self.policies if selects(p, self.control_plane) and "Egress" in p.directions]
-        by_address = [
-            rule
-            for policy in isolating
-            for rule in policy.rules("Egress")
-            if not rule.peers or any(peer.ip_block for peer in rule.peers)
-        ]
+        rules = [rule for policy in isolating for rule in policy.rules("Egress")]
+        by_address = [rule for rule in rules if not rule.peers or any(peer.ip_block for peer in rule.peers)]
         ports = (443, 6443, 8443)
         if isolating and not any(
             not rule.ports or any(is_port(entry, self.workload, "TCP", port) for entry in rule.ports for port in ports)
