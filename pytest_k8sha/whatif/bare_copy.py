@@ -66,10 +66,8 @@ def start(source: Source, journal: Journal) -> Iterator[tuple[Placement, Faults]
     resource that decides where pods go."""
     snapshot, provider = source.snapshot, LocalProvider()
     if unread := [resource for resource in _REQUIRED if resource in snapshot.unread]:
-        raise Inconclusive(
-            f"{', '.join(unread)} could not be read ({snapshot.unread[unread[0]]})",
-            remedy=remedy_for(snapshot.unread[unread[0]]),
-        )
+        reason = snapshot.unread[unread[0]]
+        raise Inconclusive(f"{', '.join(unread)} could not be read ({reason})", remedy=remedy_for(reason))
     disabled = [plugin for resource, plugin in control_plane.ADMISSION_PLUGINS.items() if resource in snapshot.unread]
     options = LocalOptions.model_validate(
         {

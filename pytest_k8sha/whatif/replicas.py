@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.kube.objects import (
     value_at,
 )
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import (
     node_affinity,
@@ -132,9 +133,7 @@ class Source:
         self.ready = Counter(replica.workload for replica in self.replicas if replica.ready and replica.workload)
         self.desired = {str(workload): workload.replicas for workload in self.inventory.scalable}
         self.by_revision = {replica.revision: replica for replica in self.replicas}
-        self.by_node: defaultdict[str, list[Replica]] = defaultdict(list)
-        for replica in self.replicas:
-            self.by_node[replica.node].append(replica)
+        self.by_node = defaultdict(list, grouped((replica.node, replica) for replica in self.replicas))
         self._by_name: dict[str, dict[tuple[str, str], Object]] = {}
         self._matching: dict[str, frozenset[str]] = {}
 
@@ -152,13 +151,9 @@ class Source:
     def constraints(self, replica: Replica) -> list[Object]:
         """The node constraints of the pod, then those of each of its volumes, each as a pod spec."""
         spec = replica.pod["spec"]
-        constraints: list[Object] = [
-            {
-                "nodeSelector": spec.get("nodeSelector"),
-                "affinity": {"nodeAffinity": value_at(spec, "affinity.nodeAffinity")},
-                "tolerations": spec.get("tolerations") or [],
-            }
-        ]
+        affinity = {"nodeAffinity": value_at(spec, "affinity.nodeAffinity")}
+        tolerations = spec.get("tolerations") or []
+        constraints = [{"nodeSelector": spec.get("nodeSelector"), "affinity": affinity, "tolerations": tolerations}]
         for name in replica.claims:
             claim = self.find("persistentvolumeclaims", name, replica.namespace)
             volume = self.find("persistentvolumes", value_at(claim, "spec.volumeName"))

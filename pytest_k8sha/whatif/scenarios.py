@@ -36,11 +36,8 @@ def parse(selector: str) -> dict[str, list[str]]:
     for term in selector.split(","):
         key, _, values = (part.strip() for part in term.partition("="))
         if not (LABEL_KEY.fullmatch(key) and re.fullmatch(r"[\w.-]+(\+[\w.-]+)*", values)):
-            raise UsageError(
-                "invalid node selector",
-                value=selector,
-                remedy="write zone=NAME, pool=NAME, node=NAME or LABEL=VALUE; join several values with +",
-            )
+            remedy = "write zone=NAME, pool=NAME, node=NAME or LABEL=VALUE; join several values with +"
+            raise UsageError("invalid node selector", value=selector, remedy=remedy)
         terms.setdefault(key, []).extend(values.split("+"))
     return terms
 

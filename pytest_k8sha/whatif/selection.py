@@ -45,11 +45,8 @@ class WhatIf:
     def validate(self) -> None:
         """Raises `UsageError` or `FileProblems` for the mistakes that show without a cluster."""
         if self.base and not self.change:
-            raise UsageError(
-                "the manifests before a change are specified, but no change",
-                value=str(self.base),
-                remedy="add --change DIR, or --k8sha-change DIR for pytest",
-            )
+            message = "the manifests before a change are specified, but no change"
+            raise UsageError(message, value=str(self.base), remedy="add --change DIR, or --k8sha-change DIR for pytest")
         for selector in (*self.lose, *self.drain):
             from pytest_k8sha.whatif import scenarios
 

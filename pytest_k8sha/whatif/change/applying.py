@@ -6,6 +6,7 @@ import copy
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import group_of, labels_of, name_of, value_at
@@ -75,9 +76,8 @@ class Applier:
             is_unread = any(name.endswith((f".{key.group}", DEFINITIONS)) for name in self.source.unread)
             unless = "the copy may lack this API" if is_unread and key.group not in BUILT_IN_GROUPS else ""
             if not (unless and manifest == base):
-                yield harmful(
-                    key, f"{manifest['apiVersion']} {key.kind} is not served", "kind-not-served", unless=unless
-                )
+                text = f"{manifest['apiVersion']} {key.kind} is not served"
+                yield harmful(key, text, "kind-not-served", unless=unless)
             return
         if kind.qualified in self.source.unread:
             if manifest != base:
@@ -85,12 +85,8 @@ class Applier:
                 yield skipped(key, text) if key[:2] in DATA else unknown(key, text)
             return
         try:
-            verb = eventually(
-                lambda: self._write(kind, manifest, base),
-                accept=lambda _: True,
-                what=f"{key} is applied",
-                timeout=_TIMEOUT,
-            )
+            write = partial(self._write, kind, manifest, base)
+            verb = eventually(write, accept=lambda _: True, what=f"{key} is applied", timeout=_TIMEOUT)
         except _Rejected as error:
             is_redacted = not merging.contains(redacted(manifest), without_delay(manifest))
             reads_values = key.group in self.custom_groups or "redacted-" in str(error)
@@ -128,10 +124,9 @@ class Applier:
         """Returns why admission refuses; empty if it does not."""
         key = Key.of(obj)
         path = self.client.discovery.find(obj["apiVersion"], key.kind).path(key.namespace, key.name)
+        query = {"propagationPolicy": "Background"} | ({"dryRun": "All"} if dry_run else {})
         try:
-            self.client.request(
-                "DELETE", path, query={"propagationPolicy": "Background"} | ({"dryRun": "All"} if dry_run else {})
-            )
+            self.client.request("DELETE", path, query=query)
         except ApiError as error:
             if error.status in {403, 422}:
                 return error.message
@@ -160,11 +155,8 @@ class Applier:
         is_contained = merging.contains(original, manifest) if original else merging.contains(live, desired)
         is_opaque = key.group in self.custom_groups or key.kind in {*SERVED_ELSEWHERE, "CustomResourceDefinition"}
         if is_opaque and is_contained and not base and merging.contains(manifest, previous):
-            if (
-                key.group in self.custom_groups
-                and not previous
-                and not merging.contains(desired.get("spec"), live.get("spec"))
-            ):
+            is_custom = key.group in self.custom_groups
+            if is_custom and not previous and not merging.contains(desired.get("spec"), live.get("spec")):
                 self.with_extra_fields.append(key)
             return ""
         if key.kind == "Namespace" and not previous and labels_of(live).keys() - {*labels_of(desired), _NAME}:
@@ -227,16 +219,13 @@ class Applier:
         namespace: Mapping[str, Any] | None = obj if kind.kind == "Namespace" else None
         if name := obj["metadata"].get("namespace"):
             namespace = self.client.look(name)
-        request = Request(
-            "UPDATE" if verb == "changed" else "CREATE", kind.group, kind.plural, namespace, labels_of(obj)
-        )
+        operation = "UPDATE" if verb == "changed" else "CREATE"
+        request = Request(operation, kind.group, kind.plural, namespace, labels_of(obj))
         for webhook_kind in _WEBHOOKS:
             for configuration in self.source.of_kind("admissionregistration.k8s.io", webhook_kind):
-                yield from (
-                    hook["name"]
-                    for hook in configuration.get("webhooks") or ()
-                    if request.matched_by(hook) is not False
-                )
+                for hook in configuration.get("webhooks") or ():
+                    if request.matched_by(hook) is not False:
+                        yield hook["name"]
 
 
 class _Rejected(Exception):

@@ -31,11 +31,10 @@ def bind(client: Client, claim: Object) -> None:
             volume = _provision(client, claim, driver, node)
         elif is_immediate:
             free = (volume for volume in volumes if not volume["spec"].get("claimRef"))
-            volume = next(
-                (v for v in free if v["spec"].get("storageClassName", "") == spec.get("storageClassName", "")), None
-            )
+            class_name = spec.get("storageClassName", "")
+            volume = next((v for v in free if v["spec"].get("storageClassName", "") == class_name), None)
     if volume:
-        patch = partial(client.request, "PATCH", content_type="application/merge-patch+json")
+        patch = partial(client.request, "PATCH")
         reference = {name: claim["metadata"][name] for name in ("namespace", "name", "uid")}
         patch(f"{_VOLUMES}/{name_of(volume)}", body={"spec": {"claimRef": reference}})
         path = f"/api/v1/namespaces/{key.namespace}/persistentvolumeclaims/{key.name}"

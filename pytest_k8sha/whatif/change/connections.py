@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef
 from pytest_k8sha.rules.tenancy.network import admin, port_ranges, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
@@ -39,9 +40,8 @@ class _Network:
         self.pods: dict[str, Pod] = {}
         self.ports: dict[str, frozenset[tuple[str, int]]] = {}
         for workload, replicas in state.replicas.items():
-            running = [
-                r.pod for r in replicas if value_at(r.pod, "status.podIP") and not r.pod["spec"].get("hostNetwork")
-            ]
+            pods = (replica.pod for replica in replicas)
+            running = [pod for pod in pods if value_at(pod, "status.podIP") and not pod["spec"].get("hostNetwork")]
             if running and (namespace := self.namespaces.get(replicas[0].namespace)):
                 self.pods[workload] = replace(Pod.of(running[0], namespace), name=workload, node="", ips=())
                 self.ports[workload] = declared_ports(running[0])
@@ -98,10 +98,8 @@ def effects(rehearsal: Rehearsal, teams: Mapping[str, str]) -> Iterator[Effect]:
     ``teams`` has the team of each namespace."""
     rehearsal.require("networkpolicies.networking.k8s.io")
     for key in sorted({*map(Key.of, rehearsal.custom_resources), *rehearsal.pruning.deleted}):
-        if any(
-            key.group in {addon.group, addon.aggregated_group} - {""} and key.kind in addon.kinds
-            for addon in NETWORK_ADDONS
-        ):
+        addons = (addon for addon in NETWORK_ADDONS if key.group in {addon.group, addon.aggregated_group} - {""})
+        if any(key.kind in addon.kinds for addon in addons):
             yield unknown(key, "changes to the policies of network plugins and meshes are not evaluated")
     before, after = _Network(rehearsal.before), _Network(rehearsal.after)
     for name, pod in after.pods.items():
@@ -117,9 +115,7 @@ def effects(rehearsal: Rehearsal, teams: Mapping[str, str]) -> Iterator[Effect]:
             example = f"{'DNS: ' if is_dns else ''}{source} to {target} on {port_ranges.in_words(sorted(ports))}"
             is_within = after.pods[source].namespace == after.pods[target].namespace
             changes.append(((not is_dns, not is_within), effect, example))
-    groups = defaultdict(list)
-    for _, effect, example in sorted(changes, key=lambda change: change[0]):
-        groups[effect].append(example)
+    groups = grouped((effect, example) for _, effect, example in sorted(changes, key=lambda change: change[0]))
     for effect, examples in groups.items():
         rest = f", and {len(examples) - 1} more" if examples[1:] else ""
         yield effect._replace(text=f"{effect.text} ({examples[0]}{rest})")
@@ -156,17 +152,12 @@ def _compare(
         return
     declared = after.ports[target]
     if lost := {port for port in old - new if not declared or (port.protocol, port.start) in declared}:
-        text = (
-            "a connection within it is now blocked" if origin == destination else f"{client} no longer reaches {server}"
-        )
+        is_within = origin == destination
+        text = "a connection within it is now blocked" if is_within else f"{client} no longer reaches {server}"
         was_admitted = bool(before.selecting(before.pods[target], "Ingress"))
         if is_foreign:  # a rule that admits every source does not show that another team needs the connection
             was_admitted = any(before.is_named(source, target, port) for port in lost)
-        if (
-            _DNS in lost
-            or (was_admitted and not old.issuperset(ports))
-            or (not new and (was_admitted or origin == destination))
-        ):
+        if _DNS in lost or (was_admitted and not old.issuperset(ports)) or (not new and (was_admitted or is_within)):
             yield failure(text, "connection-lost", allowed=False), lost
         else:
             effect = unknown(subject, f"{text}; the copy cannot tell whether the connection is in use")

@@ -74,6 +74,5 @@ def report(judge: Judge, effects: Iterable[Effect], otherwise: str) -> None:
     judge.add(effect.as_finding() for effect in unique)
     if all(effect.verdict is Verdict.NOT_EVALUATED for effect in unique):
         judge.ok("the change", otherwise)
-    judge.table(
-        "change effects", [{"subject": str(e.subject), "effect": e.text, "verdict": str(e.verdict)} for e in unique]
-    )
+    rows = [{"subject": str(e.subject), "effect": e.text, "verdict": str(e.verdict)} for e in unique]
+    judge.table("change effects", rows)

@@ -30,11 +30,8 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
             yield unknown(key, "it no longer has a selector, so Kubernetes does not update its endpoints")
         elif len(pods) != len(old_pods):
             text = f"{len(old_pods)} → {len(pods)} endpoints"
-            yield (
-                harmful(key, text, "endpoints-lost")
-                if _is_drop(len(old_pods), len(pods))
-                else Effect(Subject(key), text)
-            )
+            is_drop = _is_drop(len(old_pods), len(pods))
+            yield harmful(key, text, "endpoints-lost") if is_drop else Effect(Subject(key), text)
         if pods and old_pods and not _is_drop(len(old_pods), len(pods)):
             yield from _ports(key, before[key], after[key])
 

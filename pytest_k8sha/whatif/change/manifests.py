@@ -86,9 +86,8 @@ def _files(path: Path) -> Iterator[Path]:
             yield path
             return
         for child in sorted(path.iterdir()):
-            if not child.name.startswith(".") and (
-                child.is_dir() or child.suffix.lower() in {".yaml", ".yml", ".json"}
-            ):
+            is_hidden = child.name.startswith(".")
+            if not is_hidden and (child.is_dir() or child.suffix.lower() in {".yaml", ".yml", ".json"}):
                 yield from _files(child)
     except OSError as error:
         raise FileProblems([FileProblem(str(path), 0, "", f"cannot be read: {error.strerror}")]) from None

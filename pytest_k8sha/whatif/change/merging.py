@@ -91,9 +91,7 @@ def _presumed(live: Object, desired: Object) -> Object:
 
 def _merge(live: Any, previous: Any, desired: Any, name: str = "") -> Any:
     if name in _CONTAINERS and isinstance(desired, list):
-        current, old, new = (
-            {value_at(c, "name"): c for c in containers or ()} for containers in (live, previous, desired)
-        )
+        current, old, new = ({value_at(c, "name"): c for c in items or ()} for items in (live, previous, desired))
         return list(_merge(current, old, new).values())
     if not (isinstance(live, dict) and isinstance(desired, dict)) or (name in _UNIONS and desired):
         return desired

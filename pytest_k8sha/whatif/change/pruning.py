@@ -103,6 +103,5 @@ def _source(obj: Object) -> str:
 
 def _is_kept(obj: Object) -> bool:
     """A tool ignores the annotations of other tools."""
-    return any(
-        tool.keeps(obj) for tool in [tool for tool in DEPLOYMENT_TOOLS if tool.source_of(obj)] or DEPLOYMENT_TOOLS
-    )
+    tools = [tool for tool in DEPLOYMENT_TOOLS if tool.source_of(obj)]
+    return any(tool.keeps(obj) for tool in tools or DEPLOYMENT_TOOLS)

@@ -53,9 +53,8 @@ def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal
         if namespaces.default:
             result.applied.append(Effect("manifests without a namespace", f"they are applied to {namespaces.default}"))
         if not (originals or base):
-            result.applied.append(
-                skipped("redacted values", "a twin lacks them, so their changes show only with --base")
-            )
+            reason = "a twin lacks them, so their changes show only with --base"
+            result.applied.append(skipped("redacted values", reason))
         workloads = settling.Progress(twin.client).objects
         _apply(applier, result, desired, previous)
         differences = provider.about(twin.state).differences
@@ -107,10 +106,8 @@ def _apply(applier: Applier, result: Rehearsal, desired: dict[Key, Object], base
             result.applied += effects
             if key.group not in BUILT_IN_GROUPS:
                 result.custom_resources.append(manifest)
-    for key in applier.with_extra_fields:
-        result.applied.append(
-            skipped(key, "it keeps the fields that its manifest lacks; --base DIR shows their removal")
-        )
+    reason = "it keeps the fields that its manifest lacks; --base DIR shows their removal"
+    result.applied += [skipped(key, reason) for key in applier.with_extra_fields]
     for name, reason in unenforced.items() if result.changed else ():
         policy = Key("admissionregistration.k8s.io", "ValidatingAdmissionPolicy", "", name)
         result.applied.append(unknown(policy, f"the copy does not enforce it: {reason}"))

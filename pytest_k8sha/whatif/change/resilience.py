@@ -62,9 +62,8 @@ def _zones(rehearsal: Rehearsal, before: list[outcomes.Outcome], after: list[out
         is_chance = not (effect.cause or effect.order_dependent) and placements[0] == placements[1]
         is_chance |= effect.preempted and any(workload in trial.other_victims for trial in before)
         text = f"it {'no longer survives' if old else 'does not survive'} the loss of a zone: {detail}"
-        yield harmful(
-            workload, text, "zone-loss", unless="the scheduler may place its new pods differently" if is_chance else ""
-        )
+        unless = "the scheduler may place its new pods differently" if is_chance else ""
+        yield harmful(workload, text, "zone-loss", unless=unless)
 
 
 def _severity(effect: outcomes.Effect) -> tuple[int, bool, int]:

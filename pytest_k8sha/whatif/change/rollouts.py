@@ -145,9 +145,8 @@ def _references(rehearsal: Rehearsal) -> Iterator[Effect]:
             unless = f"the operator of {origin} may create it" if origin else ""
             code = f"missing-reference:{':'.join(filter(None, reference))}"
             remedy = f"provide {target} before the change or with it, or remove the reference from the pod template"
-            yield harmful(
-                workload, f"a new pod would not start: {target} {problem}", code, unless=unless, remedy=remedy
-            )
+            text = f"a new pod would not start: {target} {problem}"
+            yield harmful(workload, text, code, unless=unless, remedy=remedy)
 
 
 def _required(state: State, changed: Collection[Key] = ()) -> Iterator[tuple[str, Key, Reference]]:

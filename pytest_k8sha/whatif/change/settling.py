@@ -68,18 +68,13 @@ class Progress:
             if key.kind == "Pod":
                 is_new = not old or _uid(old) != _uid(obj)
                 is_busy = is_new and not (is_ready(obj) or is_terminated(obj) or _pending_reason(obj))
-                is_busy |= (
-                    is_being_deleted(obj)
-                    and not obj["metadata"].get("finalizers")
-                    and (is_new or is_serving(old or obj))
-                )
+                is_terminating = is_being_deleted(obj) and not obj["metadata"].get("finalizers")
+                is_busy |= is_terminating and (is_new or is_serving(old or obj))
             elif key.kind == "ResourceQuota":
                 is_busy = value_at(obj, "spec.hard") != value_at(obj, "status.hard")
             elif key.kind == "PersistentVolumeClaim":
-                is_orphan = (
-                    owner.get("kind") == "Pod" and Key("", "Pod", key.namespace, owner["name"]) not in self.objects
-                )
-                is_busy = is_orphan and not is_being_deleted(obj)
+                pod = Key("", "Pod", key.namespace, owner["name"]) if owner.get("kind") == "Pod" else None
+                is_busy = pod is not None and pod not in self.objects and not is_being_deleted(obj)
             else:
                 is_busy = not _is_observed(obj) and (not old or old["spec"] != obj["spec"])
             if is_busy:
@@ -128,16 +123,12 @@ def _is_observed(obj: Object) -> bool:
 def _is_complete(workload: Object) -> bool:
     spec, status = workload["spec"], defaultdict(int, workload.get("status") or {})
     if workload["kind"] == "DaemonSet":
-        desired, ready, updated = (
-            status["desiredNumberScheduled"],
-            status["numberReady"],
-            status["updatedNumberScheduled"],
-        )
+        desired, ready = status["desiredNumberScheduled"], status["numberReady"]
+        updated = status["updatedNumberScheduled"]
     else:
         desired, ready, updated = spec["replicas"], status["readyReplicas"], status["updatedReplicas"]
-    is_updated = is_manual(workload) or updated >= desired - (
-        value_at(spec, "updateStrategy.rollingUpdate.partition") or 0
-    )
+    partition = value_at(spec, "updateStrategy.rollingUpdate.partition") or 0
+    is_updated = is_manual(workload) or updated >= desired - partition
     return bool((ready == desired and is_updated and status["replicas"] <= desired) or spec.get("paused"))
 
 
@@ -154,7 +145,6 @@ def _pending_reason(pod: Object) -> str:
     if pod["spec"].get("nodeName"):
         return ""
     if message := condition(pod, "PodScheduled").get("message"):
-        return (
-            f"a pod stays Pending: {message.partition(' preemption:')[0].partition(' no new claims')[0].rstrip('.,')}"
-        )
+        reason = message.partition(" preemption:")[0].partition(" no new claims")[0].rstrip(".,")
+        return f"a pod stays Pending: {reason}"
     return "a pod waits for its scheduler" if waits_for_add_on(pod) else ""

@@ -37,11 +37,9 @@ def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]
         count += not results
         yield from results
     if served:
+        relevant = {name for r in served for name in (f"{r.plural}.{r.group}", f"*.{r.group}")}
         yield from upgrade.unread(
-            resource
-            for resource in upgrade.snapshot.unread
-            if resource.endswith(_ADMISSION)
-            or any(resource in {f"{r.plural}.{r.group}", f"*.{r.group}"} for r in served)
+            name for name in upgrade.snapshot.unread if name.endswith(_ADMISSION) or name in relevant
         )
     if count:
         yield Finding.passed(f"{count} objects", "they show no use of a removed API")
@@ -50,9 +48,8 @@ def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]
 def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
     if obj["apiVersion"] == removal.api_version and not removal.is_converted:
         remedy = f"move to {removal.successor}, as the release notes of 1.{removal.minor} describe"
-        yield Finding.failed(
-            obj, f"it is served only as {removal}", remedy=remedy, field="apiVersion", code="removed-kind"
-        )
+        text = f"it is served only as {removal}"
+        yield Finding.failed(obj, text, remedy=remedy, field="apiVersion", code="removed-kind")
         return
     # A client that has moved to another version keeps its earlier entry.
     entries = sorted(
@@ -99,12 +96,10 @@ def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[Finding]:
         fields = [p for p in paths if (value_at(obj, f"{p}.apiVersion"), value_at(obj, f"{p}.kind")) == identity]
         fields += [name for name, listed in rules.items() if _stops_matching(listed or [], removal)]
         if fields:
-            yield Finding.failed(
-                obj,
-                f"{' and '.join(fields)} would stop working: it refers only to {removal}",
-                remedy=f"refer to {removal.successor}; check first that a webhook or policy can handle that version",
-                code=f"removed-reference:{removal.api_version}:{removal.kind}",
-            )
+            text = f"{' and '.join(fields)} would stop working: it refers only to {removal}"
+            remedy = f"refer to {removal.successor}; check first that a webhook or policy can handle that version"
+            code = f"removed-reference:{removal.api_version}:{removal.kind}"
+            yield Finding.failed(obj, text, remedy=remedy, code=code)
 
 
 def _stops_matching(rules: Sequence[Object], removal: Removal) -> bool:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.objects import display_name
 from pytest_k8sha.whatif.scenarios import UNIFORM_POOL_LABELS
@@ -81,9 +82,7 @@ def _master(upgrade: Upgrade) -> dict[str, _Loss]:
 
 
 def _set_by_hand(nodes: Iterable[Object]) -> dict[str, _Loss]:
-    by_key = defaultdict(list)
-    for label in manual_labels.find(nodes):
-        by_key[label.key].append(label)
+    by_key = grouped((label.key, label) for label in manual_labels.find(nodes))
     losses = {}
     for key, labels in by_key.items():
         _, node, pool, doubt = max(labels, key=lambda label: label.doubt)

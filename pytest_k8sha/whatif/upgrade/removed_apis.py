@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules.lint.api_versions import SERVED
 
 _FLOW_CONTROL = "FlowSchema PriorityLevelConfiguration"
@@ -73,10 +74,7 @@ class Removal:
 
     @property
     def plural(self) -> str:
-        name = self.kind.lower()
-        if name.endswith("y"):
-            return f"{name[:-1]}ies"
-        return f"{name}es" if name.endswith("s") else f"{name}s"
+        return plural_of(self.kind.lower())
 
     @property
     def successor(self) -> str:

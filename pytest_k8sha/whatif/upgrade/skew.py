@@ -35,12 +35,10 @@ def violations(upgrade: Upgrade) -> Iterator[Finding]:
         yield _against_api_server(upgrade, component, minor, listed(sorted(nodes), _LISTED))
     for (proxy, kubelet), nodes in mismatches.items():
         names = listed(sorted(nodes), _LISTED)
-        yield Finding.failed(
-            ObjectRef.for_name(f"{_PROXY} 1.{proxy}"),
-            f"it runs with kubelet 1.{kubelet} on {names}; the limit is {_allowed(proxy)} versions apart",
-            remedy=f"upgrade the older of the two, at most to 1.{upgrade.current}; drain a node before its kubelet",
-            code=f"proxy-kubelet-skew:1.{kubelet}",
-        )
+        text = f"it runs with kubelet 1.{kubelet} on {names}; the limit is {_allowed(proxy)} versions apart"
+        remedy = f"upgrade the older of the two, at most to 1.{upgrade.current}; drain a node before its kubelet"
+        subject = ObjectRef.for_name(f"{_PROXY} 1.{proxy}")
+        yield Finding.failed(subject, text, remedy=remedy, code=f"proxy-kubelet-skew:1.{kubelet}")
     for component in sorted({_PROXY, *_CONTROL_PLANE[1:]} - {name for name, _ in components}):
         yield Finding.skipped(component, "it has no pod in kube-system, so its version is not checked")
 
@@ -86,9 +84,6 @@ def _against_api_server(upgrade: Upgrade, component: str, minor: int | None, nod
     if target - minor <= allowed:
         return Finding.passed(subject, f"on {nodes}, it is supported with an API server of 1.{target}")
     drain = "; drain each node first" if component == "kubelet" else ""
-    return Finding.failed(
-        subject,
-        f"on {nodes}, it would be {target - minor} minor versions behind 1.{target}; the limit is {allowed}",
-        remedy=f"upgrade it to 1.{current} before the control plane is upgraded, and again after each step{drain}",
-        code="too-old",
-    )
+    text = f"on {nodes}, it would be {target - minor} minor versions behind 1.{target}; the limit is {allowed}"
+    remedy = f"upgrade it to 1.{current} before the control plane is upgraded, and again after each step{drain}"
+    return Finding.failed(subject, text, remedy=remedy, code="too-old")

@@ -34,12 +34,9 @@ def removed(upgrade: Upgrade) -> Iterator[Finding]:
         names = sorted(name for name in _types(obj) & _REMOVED.keys() if _REMOVED[name] <= upgrade.target)
         count += not names
         for name in names:
-            yield Finding.failed(
-                obj,
-                f"it uses the volume type {name}, which is unsupported from 1.{_REMOVED[name]}",
-                remedy="clone the repository into an emptyDir with an init container" if name == "gitRepo" else "",
-                code=f"removed-volume-type:{name}",
-            )
+            text = f"it uses the volume type {name}, which is unsupported from 1.{_REMOVED[name]}"
+            remedy = "clone the repository into an emptyDir with an init container" if name == "gitRepo" else ""
+            yield Finding.failed(obj, text, remedy=remedy, code=f"removed-volume-type:{name}")
     yield from upgrade.unread((*WORKLOADS, *STORAGE))
     if count:
         yield Finding.passed(f"{count} objects", "they use no removed volume type")
