@@ -105,9 +105,8 @@ def cluster_reader(cluster: Cluster) -> Reader:
         if (group, kind, name) not in answers:
             served = next((k for k in cluster.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None)
             fields = f"metadata.name={name}" if name else None
-            answers[group, kind, name] = (
-                cluster.resource(served.api_version, kind).list(fields=fields) if served else []
-            )
+            objects = cluster.resource(served.api_version, kind).list(fields=fields) if served else []
+            answers[group, kind, name] = objects
         return answers[group, kind, name]
 
     return read
@@ -150,9 +149,8 @@ def _kubernetes_ranges(read: Reader) -> Iterator[AddressRange]:
     for obj in read("networking.k8s.io", "ServiceCIDR"):
         for cidr in value_at(obj, "spec.cidrs") or ():
             yield AddressRange("services", cidr, f"ServiceCIDR {name_of(obj)}")
-    nodes = [
-        ip_network(cidr, strict=False) for node in read("", "Node") for cidr in value_at(node, "spec.podCIDRs") or ()
-    ]
+    cidrs = (cidr for node in read("", "Node") for cidr in value_at(node, "spec.podCIDRs") or ())
+    nodes = [ip_network(cidr, strict=False) for cidr in cidrs]
     ipv4 = collapse_addresses(network for network in nodes if isinstance(network, IPv4Network))
     ipv6 = collapse_addresses(network for network in nodes if isinstance(network, IPv6Network))
     for network in (*ipv4, *ipv6):

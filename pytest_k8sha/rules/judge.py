@@ -9,7 +9,9 @@ from typing import Any, Unpack
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import Details, Finding, ref_of
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.text import listed
 
 LISTED = 2
 """The maximum number of skip reasons, and of subjects for each, that the reason of a verdict lists."""
@@ -184,15 +186,9 @@ def passed_reason(findings: Sequence[Finding], count: Mapping[str, int]) -> str:
 
 def skipped_subjects(findings: Sequence[Finding]) -> str:
     """Returns the first skipped subjects, grouped by their reason."""
-    by_reason: dict[str, list[str]] = {}
-    for finding in findings:
-        if finding.verdict is Verdict.NOT_EVALUATED:
-            by_reason.setdefault(finding.seen, []).append(finding.subject)
+    by_reason = grouped((f.seen, f.subject) for f in findings if f.verdict is Verdict.NOT_EVALUATED)
     groups = sorted(by_reason.items(), key=lambda group: len(group[1]))  # a rare reason is the more surprising one
-    parts = []
-    for reason, subjects in groups[:LISTED]:
-        rest = f" and {len(subjects) - LISTED} more" if subjects[LISTED:] else ""
-        parts.append(f"{', '.join(subjects[:LISTED])}{rest} ({reason})")
+    parts = [f"{listed(subjects, LISTED)} ({reason})" for reason, subjects in groups[:LISTED]]
     if remaining := sum(len(subjects) for _, subjects in groups[LISTED:]):
         parts.append(f"{remaining} more for other reasons")
     return "; ".join(parts)

@@ -95,23 +95,15 @@ IMPERSONATED = ("users", "groups", "serviceaccounts")
 def reads_of(spec: CheckSpec) -> set[str]:
     """Returns what a check reads: its ``reads``, the kinds that it requires, and the resources of its fixtures."""
     required = (need.removeprefix("kind:") for need in spec.requires if need.startswith("kind:"))
-    return {
-        *EVERY_RUN,
-        *spec.reads,
-        *required,
-        *(name for fixture in spec.fixtures for name in FIXTURES.get(fixture, ())),
-    }
+    of_fixtures = (name for fixture in spec.fixtures for name in FIXTURES.get(fixture, ()))
+    return {*EVERY_RUN, *spec.reads, *required, *of_fixtures}
 
 
 def _read_rules() -> Iterator[ReadRule]:
     """Yields what the read-only checks and the installed systems read. A rule for a group that a cluster does not serve
     has no effect."""
-    names = {
-        (spec.suite, name)
-        for spec in installed_checks().values()
-        if spec.impact is Impact.OBSERVE
-        for name in reads_of(spec)
-    }
+    read_only = (spec for spec in installed_checks().values() if spec.impact is Impact.OBSERVE)
+    names = {(spec.suite, name) for spec in read_only for name in reads_of(spec)}
     for suite, name in names:
         resource, _, group = name.partition(".")
         yield ReadRule(group, [resource], [suite])

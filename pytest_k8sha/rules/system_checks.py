@@ -54,9 +54,8 @@ def _checks_by_id(installed: tuple[System, ...]) -> Mapping[str, tuple[System, C
                 remedy="decorate the function with @check",
             )
         if spec.id[:3] not in SUITES:
-            raise UsageError(
-                f"a check id of {owner} does not start with the prefix of a suite", value=spec.id, allowed=SUITES
-            )
+            message = f"a check id of {owner} does not start with the prefix of a suite"
+            raise UsageError(message, value=spec.id, allowed=SUITES)
         takes_built_in_id = spec.id in reserved and not system.built_in
         if takes_built_in_id or spec.id in checks:
             other = "pytest-k8sha" if takes_built_in_id else f"the system {checks[spec.id][0].name}"

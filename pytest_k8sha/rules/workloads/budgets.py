@@ -230,9 +230,8 @@ def _satisfiable(budget: Object, owners: Sequence[Workload | ObjectRef], expecte
 
 def _job(inventory: Inventory, budget: Object, *, running: bool = False) -> str:
     """The name of a Job whose pods the budget selects; empty if there is none."""
-    pods = inventory.indexes.pod_labels(budget["metadata"].get("namespace", "")).select(
-        value_at(budget, "spec.selector")
-    )
+    namespace = budget["metadata"].get("namespace", "")
+    pods = inventory.indexes.pod_labels(namespace).select(value_at(budget, "spec.selector"))
     owners = (owner_of(pod) for pod in pods if not (running and is_terminated(pod)))
     return next((str(owner["name"]) for owner in owners if owner.get("kind") == "Job"), "")
 
@@ -272,9 +271,8 @@ def _counted(budget: Object, owners: list[ObjectRef]) -> Finding:
         return Finding.inconclusive(budget, reason, related=owners)
     result, owner = _satisfiable(budget, owners, expected, stay), owner_of(budget)
     if not result.is_passed and owner:
-        reason = (
-            f"{result.seen}; {owner.get('kind')} {owner.get('name')} created it, and may move its pod before a drain"
-        )
+        creator = f"{owner.get('kind')} {owner.get('name')}"
+        reason = f"{result.seen}; {creator} created it, and may move its pod before a drain"
         return Finding.skipped(budget, reason, related=owners)
     remedy = "remove the budget and accept an outage at each drain, unless the pod's owner supports a second replica"
     return replace(result, remedy=remedy) if result.is_failed and expected == 1 else result

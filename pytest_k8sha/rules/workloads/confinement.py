@@ -61,12 +61,9 @@ def _by_selector(topology: Topology, workload: Workload, key: str) -> Confinemen
             if not node_affinity.only_value({"nodeSelector": specs[0].get("nodeSelector")}, keys):
                 selectors.pop("nodeSelector", None)
             field, text = next(iter(selectors.items()))
-            return Confinement(
-                "node-selector",
-                f"{field} {text} allows only one {PLACES[key]} ({values.pop()})",
-                f"change {POD}.{field} ({text}) so that it allows two or more {PLACES[key]}s",
-                f"{POD}.{field}",
-            )
+            reason = f"{field} {text} allows only one {PLACES[key]} ({values.pop()})"
+            remedy = f"change {POD}.{field} ({text}) so that it allows two or more {PLACES[key]}s"
+            return Confinement("node-selector", reason, remedy, f"{POD}.{field}")
     return None
 
 

@@ -91,14 +91,11 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
             yield Finding.skipped(workload, "it declares no selector")
             continue
         selector = text(workload.spec.get("selector"))
+        overlap = f"its selector {selector} and that of {', '.join(overlapping)} match the same pods"
         yield Finding.that(
             not overlapping,
             workload,
-            (
-                f"its selector {selector} and that of {', '.join(overlapping)} match the same pods"
-                if overlapping
-                else f"selects {selector}"
-            ),
+            overlap if overlapping else f"selects {selector}",
             rule="each workload has pods that no other workload selects",
             remedy="give the pods of one of them a label of their own, in spec.selector and spec.template; a selector "
             "is immutable, so create that workload under a new name and delete the old one when the new pods are "
@@ -151,20 +148,14 @@ def paused_rollouts(inventory: Inventory) -> Iterator[Finding]:
             continue
         updated = int((workload.obj.get("status") or {}).get("updatedReplicas") or 0)
         paused = bool(workload.spec.get("paused"))
+        progress = f"{updated} of {workload.replicas} replicas"
+        resume = commands.command("kubectl -n {} rollout resume deployment/{}", workload.namespace, workload.name)
         yield Finding.that(
             not paused or updated >= workload.replicas,
             workload,
-            (
-                f"it is paused: {updated} of {workload.replicas} replicas have the new version"
-                if paused
-                else f"{updated} of {workload.replicas} replicas are up to date"
-            ),
+            f"it is paused: {progress} have the new version" if paused else f"{progress} are up to date",
             rule="a rollout that has started runs to completion",
-            remedy=(
-                "review the changes to its template since the pause, which roll out at once; then run `"
-                + commands.command("kubectl -n {} rollout resume deployment/{}", workload.namespace, workload.name)
-                + "`"
-            ),
+            remedy=f"review the changes to its template since the pause, which roll out at once; then run `{resume}`",
             field="spec.paused",
             code="rollout-paused",
         )

@@ -127,12 +127,10 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
         reason = f"preStop is {describe_handler(hook)}, whose duration is unknown: add a sleep to it"
         return Finding.inconclusive(name, reason)
     if not seconds:
+        cause = "preStop lasts 0 s" if hook else "no preStop"
         return Finding.failed(
             name,
-            (
-                f"{'preStop lasts 0 s' if hook else 'no preStop'}: it stops while load balancers still send requests "
-                "to it"
-            ),
+            f"{cause}: it stops while load balancers still send requests to it",
             rule=rule,
             remedy=f"set {field_path(workload, container, 'lifecycle.preStop.sleep.seconds')}: 10 "
             "and spec.template.spec.terminationGracePeriodSeconds well above it "
@@ -140,14 +138,12 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
             field=field_path(workload, container, "lifecycle", "preStop"),
             code="missing-prestop",
         )
+    delay = "preStop" if hook else "its shutdown delay"
+    effect = "" if grace > seconds else ": it is killed before it can finish"
     return Finding.that(
         grace > seconds,
         name,
-        (
-            f"{'preStop' if hook else 'its shutdown delay'} lasts {seconds:g} s, "
-            f"terminationGracePeriodSeconds is {grace}"
-            + ("" if grace > seconds else ": it is killed before it can finish")
-        ),
+        f"{delay} lasts {seconds:g} s, terminationGracePeriodSeconds is {grace}{effect}",
         rule=rule,
         remedy=f"set spec.template.spec.terminationGracePeriodSeconds to {seconds:g} plus the time that the longest "
         "request takes",

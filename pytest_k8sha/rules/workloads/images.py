@@ -48,14 +48,11 @@ def waiting(inventory: Inventory) -> Iterator[Finding]:
         stuck = [(pod["metadata"]["name"], *image) for pod in pods for image in _missing(pod)]
         names = {pod_name for pod_name, *_ in stuck}
         reasons = "; ".join(sorted({f"{reason} for {image}: {message}" for _, image, reason, message in stuck}))
+        problem = f"{len(names)} of {len(pods)} pods cannot pull an image: {reasons}"
         yield Finding.that(
             not stuck,
             owner,
-            (
-                f"{len(names)} of {len(pods)} pods cannot pull an image: {reasons}"
-                if stuck
-                else f"{len(pods)} pods have their images"
-            ),
+            problem if stuck else f"{len(pods)} pods have their images",
             rule="every pod has its images",
             remedy="correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
             "registry; until then a pod that is lost is not replaced",

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads.objects import Object, controller, labels_of, owner_of
 
 if TYPE_CHECKING:
@@ -63,10 +64,7 @@ class Indexes:
     @cached_property
     def workloads(self) -> defaultdict[str, list[Workload]]:
         """The workloads by namespace."""
-        groups: defaultdict[str, list[Workload]] = defaultdict(list)
-        for workload in self._inventory.workloads:
-            groups[workload.namespace].append(workload)
-        return groups
+        return defaultdict(list, grouped((workload.namespace, workload) for workload in self._inventory.workloads))
 
     @cached_property
     def by_name(self) -> dict[str, Workload]:
@@ -76,9 +74,8 @@ class Indexes:
     @cached_property
     def by_ref_id(self) -> dict[int, Workload]:
         """The workloads and the replica groups by the id of their ``ref``, which distinguishes those of one object."""
-        return {
-            id(workload.ref): workload for workload in (*self._inventory.replica_groups, *self._inventory.workloads)
-        }
+        workloads = (*self._inventory.replica_groups, *self._inventory.workloads)
+        return {id(workload.ref): workload for workload in workloads}
 
     @cached_property
     def template_users(self) -> dict[str, Workload]:
@@ -184,7 +181,4 @@ class Indexes:
 
 
 def _by_namespace(objects: Iterable[Object]) -> defaultdict[str, list[Object]]:
-    groups: defaultdict[str, list[Object]] = defaultdict(list)
-    for obj in objects:
-        groups[obj["metadata"].get("namespace", "")].append(obj)
-    return groups
+    return defaultdict(list, grouped((obj["metadata"].get("namespace", ""), obj) for obj in objects))

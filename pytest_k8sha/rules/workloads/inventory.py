@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import ApiError, UsageError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads import owners
 from pytest_k8sha.rules.workloads.budget_arithmetic import selected_replicas
-from pytest_k8sha.rules.workloads.model import Inventory, Workload, age, is_ready
+from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, age, is_ready
 from pytest_k8sha.rules.workloads.namespaces import has_own_name, is_managed
 from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.workload import KINDS as KINDS
@@ -48,10 +48,10 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
             missing = ", ".join(sorted(chosen - existing))
             raise UsageError(f"cluster {cluster.name} has no such namespace", value=missing, allowed=sorted(existing))
 
-    def is_selected(obj: dict[str, Any]) -> bool:
+    def is_selected(obj: Object) -> bool:
         return is_judged(obj["metadata"]["namespace"], chosen)
 
-    def listed(api_version: str, kind: str) -> list[dict[str, Any]]:
+    def listed(api_version: str, kind: str) -> list[Object]:
         return _visible(cluster, api_version, kind, is_selected)
 
     inventory = Inventory(
@@ -73,7 +73,7 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
     return owners.complete(inventory, partial(_scale, cluster, {}), is_selected)
 
 
-def _scale(cluster: Cluster, paths: dict[str, str], obj: dict[str, Any]) -> tuple[int, str] | None:
+def _scale(cluster: Cluster, paths: dict[str, str], obj: Object) -> tuple[int, str] | None:
     """The replica count of an object and its field, by the ``specReplicasPath`` of its CustomResourceDefinition, or
     else from its scale subresource. None if neither can be read. ``paths`` is a cache by kind."""
     kind = cluster.client.discovery.find(obj["apiVersion"], obj["kind"])
@@ -114,15 +114,13 @@ class _Forbidden:
     __iter__ = __len__ = __getitem__ = __add__ = _refuse
 
 
-def _visible(
-    cluster: Cluster, api_version: str, kind: str, keep: Callable[[dict[str, Any]], bool]
-) -> list[dict[str, Any]]:
+def _visible(cluster: Cluster, api_version: str, kind: str, keep: Callable[[Object], bool]) -> list[Object]:
     try:
         return list(filter(keep, cluster.snapshot.list(api_version, kind)))
     except ApiError as error:
         if error.status != 403:
             raise
-        return cast("list[dict[str, Any]]", _Forbidden(error))
+        return cast("list[Object]", _Forbidden(error))
 
 
 def without(inventory: Inventory, names: Collection[str]) -> Inventory:
@@ -134,7 +132,7 @@ def without(inventory: Inventory, names: Collection[str]) -> Inventory:
     def selecting(workloads: Iterable[Workload]) -> set[int]:
         return {id(obj) for w in workloads for obj in (*inventory.services_of(w), *inventory.budgets_of(w))}
 
-    def target(autoscaler: dict[str, Any]) -> str:
+    def target(autoscaler: Object) -> str:
         reference = autoscaler["spec"]["scaleTargetRef"]
         return f"{reference['kind']} {autoscaler['metadata']['namespace']}/{reference['name']}"
 
@@ -190,7 +188,7 @@ def is_judged(namespace: str, chosen: Collection[str]) -> bool:
     return not (namespace in SYSTEM or is_managed(namespace) or has_own_name(namespace))
 
 
-def _usable(node: dict[str, Any]) -> bool:
+def _usable(node: Object) -> bool:
     return is_ready(node) and not (node.get("spec") or {}).get("unschedulable")
 
 
@@ -220,6 +218,6 @@ def _unsettled(inventory: Inventory) -> Iterable[str]:
             yield meta["name"]
 
 
-def _is_new(obj: dict[str, Any]) -> bool:
+def _is_new(obj: Object) -> bool:
     created = obj["metadata"].get("creationTimestamp")
     return bool(created) and age(created) < YOUNG

@@ -8,6 +8,7 @@ from functools import cached_property, wraps
 from typing import Any, TypeVar
 
 from pytest_k8sha.clusters.kube.objects import controller, is_ready, is_serving, is_terminated, labels_of, value_at
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import limit_ranges, node_affinity, scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
 from pytest_k8sha.rules.workloads.objects import Object, age, budget_selects, newest, subject
@@ -70,11 +71,7 @@ class Inventory(Contents):
 
     @cached_property
     def _budget_workloads(self) -> dict[tuple[str, str], list[Workload]]:
-        groups: dict[tuple[str, str], list[Workload]] = {}
-        for workload in self.scalable:
-            for budget in self.budgets_of(workload):
-                groups.setdefault((workload.namespace, budget["metadata"]["name"]), []).append(workload)
-        return groups
+        return grouped(((w.namespace, b["metadata"]["name"]), w) for w in self.scalable for b in self.budgets_of(w))
 
     @_per_workload
     def wanted(self, workload: Workload) -> int:
@@ -150,11 +147,9 @@ class Inventory(Contents):
             return ""
         if self.must_run_alone(workload):
             return ALONE
-        if reason := singletons.exemption(workload.pod):
+        if reason := singletons.exemption(workload.pod) or scale_to_zero.on_demand(self.indexes, workload):
             return reason
-        return scale_to_zero.on_demand(self.indexes, workload) or (
-            SINGLE_WORKER if self.is_single_worker(workload) else ""
-        )
+        return SINGLE_WORKER if self.is_single_worker(workload) else ""
 
     @_per_workload
     def budgets_of(self, workload: Workload) -> list[Object]:
@@ -203,11 +198,7 @@ class Inventory(Contents):
 
     def domains(self, key: str) -> dict[str, list[str]]:
         """The names of the schedulable nodes, by the value of a topology label such as `ZONE`."""
-        domains: dict[str, list[str]] = {}
-        for node in self.nodes:
-            if value := _domain(node, key):
-                domains.setdefault(value, []).append(node["metadata"]["name"])
-        return domains
+        return grouped((value, node["metadata"]["name"]) for node in self.nodes if (value := _domain(node, key)))
 
     def room(self, workload: Workload, key: str) -> set[str]:
         """The values of a topology label on the nodes where the scheduler may place a new pod of the workload."""
@@ -245,7 +236,4 @@ def _targets(service: Object) -> set[Any]:
 
 
 def _ports(container: Mapping[str, Any]) -> set[Any]:
-    ports: set[Any] = set()
-    for port in container.get("ports") or []:
-        ports |= {port.get("containerPort"), port.get("name")}
-    return ports - {None}
+    return {port.get(key) for port in container.get("ports") or [] for key in ("containerPort", "name")} - {None}

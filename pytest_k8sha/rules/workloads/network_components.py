@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_serving, is_terminated, name_of
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_serving, is_terminated, labels_of, name_of
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -85,6 +85,4 @@ def replicas_of(cluster: Cluster, component: NetworkComponent) -> list[Replicas]
 
 def _is_component(component: NetworkComponent, pod: Object) -> bool:
     containers = {container["name"] for container in pod["spec"]["containers"]}
-    return (
-        component.labels.items() <= (pod["metadata"].get("labels") or {}).items() and component.container in containers
-    )
+    return component.labels.items() <= labels_of(pod).items() and component.container in containers

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, is_terminated, labels_of, owner_of, value_at
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import custom_kinds, operators
 from pytest_k8sha.rules.workloads.objects import Object, newest
 from pytest_k8sha.rules.workloads.unmanaged_pods import NO_SERVICE, runs_to_completion
@@ -103,18 +104,15 @@ def _by_owner(
         reference, namespace = owner_of(running[0]), running[0]["metadata"]["namespace"]
         reference = above.get(reference["uid"]) or reference
         chain = _chain(by_uid, reference, namespace)
-        if (
-            reference["kind"] in NO_SERVICE
-            or not _runs_pods(reference)
-            or any(obj["metadata"]["uid"] in workload_uids for obj in chain[1:])
-        ):
+        if reference["kind"] in NO_SERVICE or not _runs_pods(reference):
+            continue
+        if any(obj["metadata"]["uid"] in workload_uids for obj in chain[1:]):
             continue
         scales = ((obj, _scale(obj, scale_of)) for obj in reversed(chain))
         head, scale = next(((obj, scale) for obj, scale in scales if scale), (chain[-1], None))
         top = {**chain[-1], "name": chain[-1]["metadata"]["name"], "uid": chain[-1]["metadata"]["uid"]}
-        owned = groups.setdefault(
-            (namespace, head["metadata"]["uid"]), _Owned(head, scale, None if head is chain[-1] else top)
-        )
+        key = namespace, head["metadata"]["uid"]
+        owned = groups.setdefault(key, _Owned(head, scale, None if head is chain[-1] else top))
         owned.controllers[uid] = chain[0]
         owned.pods += [(uid, pod) for pod in running]
     return list(groups.values())
@@ -138,9 +136,7 @@ def _workloads(inventory: Inventory, owned: _Owned) -> Iterator[Workload]:
     elif owned.scale:
         yield replace(workload, template=_template(pods), count=owned.scale[0], replicas_field=owned.scale[1])
     else:
-        roles: dict[str, list[tuple[str, Object]]] = {}
-        for uid, pod in owned.pods:
-            roles.setdefault(role_of(pod), []).append((uid, pod))
+        roles = grouped((role_of(pod), (uid, pod)) for uid, pod in owned.pods)
         for role, members in roles.items():
             pods = [pod for _, pod in members]
             if all(map(runs_to_completion, pods)) and not (len(pods) > 1 and inventory.budgets_of_pod(pods[0])):
@@ -191,16 +187,12 @@ def _replica_groups(inventory: Inventory) -> Iterator[Workload]:
         template = _template(templates)
         for key in ("nodeSelector", "affinity"):  # the operator may assign each member to its own node or zone
             if any(_node_constraint(w.pod, key) != _node_constraint(members[0].pod, key) for w in members):
-                template["spec"][key] = {
-                    k: v for k, v in (members[0].pod.get(key) or {}).items() if k.startswith("podA")
-                }
+                first = members[0].pod.get(key) or {}
+                template["spec"][key] = {k: v for k, v in first.items() if k.startswith("podA")}
         prefix = min(workload.name for workload in members).rpartition("-")[0]
+        metadata = {"name": name or f"{prefix}*", "namespace": namespace}
         group = Workload(
-            {
-                "apiVersion": api_version,
-                "kind": kind,
-                "metadata": {"name": name or f"{prefix}*", "namespace": namespace},
-            },
+            {"apiVersion": api_version, "kind": kind, "metadata": metadata},
             template=template,
             count=sum(workload.replicas for workload in members),
             replicas_field="",

@@ -147,9 +147,8 @@ class _Replacement:
                 f"a lost {domain} still counts as an empty one, and replacements stay Pending until it is back"
             )
             remedy = f"set {field}: Honor" + (f", and {lower}" if 0 < left < least else "")
-            return self._unless_added(
-                self._failure(key, "node-taints-ignored", observation, remedy, field), key, needed
-            )
+            failure = self._failure(key, "node-taints-ignored", observation, remedy, field)
+            return self._unless_added(failure, key, needed)
         if excluded:
             field = f"{term.field}.nodeAffinityPolicy"
             observation = (
@@ -192,10 +191,8 @@ class _Replacement:
     def _volumes(self, volumes: list[Volume]) -> Iterator[Finding]:
         topology, workload = self._topology, self._workload
         for volume in volumes if topology.nodes else ():
-            if any(
-                topology.matching(volume.affinity, taints=False) & topology.matching(s)
-                for s in topology.specs(workload)
-            ):
+            mounting = topology.matching(volume.affinity, taints=False)
+            if any(mounting & topology.matching(spec) for spec in topology.specs(workload)):
                 continue
             affinity = node_affinity.describe(volume.affinity)["affinity.nodeAffinity"]
             failure = self._failure(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial, reduce
 from inspect import Parameter, Signature
 from typing import TYPE_CHECKING, Any, Self
@@ -58,15 +58,11 @@ class Problem(str):
         effect: str = "",
     ) -> Self:
         if patch is not None and not isinstance(patch, dict):
-            raise UsageError(
-                "the patch of a Problem must be a dict, as for `kubectl patch --type merge`", value=repr(patch)
-            )
+            reason = "the patch of a Problem must be a dict, as for `kubectl patch --type merge`"
+            raise UsageError(reason, value=repr(patch))
         problem = super().__new__(cls, message)
-        problem.code, problem.field, problem.remedy = code, field, remedy
-        problem.patch, problem.effect = (
-            json.loads(json.dumps(patch or {})),
-            effect,
-        )  # the record must be able to store it
+        problem.code, problem.field, problem.remedy, problem.effect = code, field, remedy, effect
+        problem.patch = json.loads(json.dumps(patch or {}))  # the record must be able to store it
         return problem
 
 
@@ -118,9 +114,8 @@ def combine(problems: Iterable[str], remedy: str) -> list[Problem]:
     if len(coded) == len(messages) and all(problem.patch for problem in coded):
         with suppress(ValueError):
             patch = reduce(_merged, (problem.patch for problem in coded), dict[str, Any]())
-    return (
-        [Problem("; ".join(messages), code, remedy=remedies or remedy, patch=patch, effect=effect)] if messages else []
-    )
+    combined = Problem("; ".join(messages), code, remedy=remedies or remedy, patch=patch, effect=effect)
+    return [combined] if messages else []
 
 
 @dataclass(frozen=True)
@@ -142,17 +137,10 @@ class ResourceRule:
         try:
             for message in self.problems(obj) or ():
                 problem = message if isinstance(message, Problem) else Problem(message)
-                results.append(
-                    Finding.failed(
-                        obj,
-                        str(problem),
-                        rule=self.rule,
-                        remedy=problem.remedy,
-                        field=problem.field,
-                        code=problem.code,
-                        fix=fix_for(obj, problem, build_fix),
-                    )
+                finding = Finding.failed(
+                    obj, str(problem), rule=self.rule, remedy=problem.remedy, field=problem.field, code=problem.code
                 )
+                results.append(replace(finding, fix=fix_for(obj, problem, build_fix)))
         except NotEvaluated as reason:
             results.append(Finding.skipped(obj, str(reason)))
         except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others

@@ -81,13 +81,11 @@ def dips(inventory: Inventory) -> Iterator[Finding]:
     require(inventory.autoscalers, "HorizontalPodAutoscaler")
     for scaler in inventory.autoscalers:
         most, left = int(scaler["spec"]["maxReplicas"]), _left(scaler)
+        remaining = f"{left} of {most} replicas are left after {DIP} s without measured load"
         yield Finding.that(
             left * 2 >= most,
             scaler,
-            (
-                f"stabilizationWindowSeconds {window(scaler)}: {left} of {most} replicas are left after {DIP} s "
-                "without measured load"
-            ),
+            f"stabilizationWindowSeconds {window(scaler)}: {remaining}",
             rule=f"an autoscaler removes no more than half of its replicas within {DIP} s",
             remedy=remedies.for_autoscaler(
                 scaler,

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Collection, Hashable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
 from pytest_k8sha.rules.workloads.spread_terms import Term, required_terms
 
@@ -117,10 +118,8 @@ class Scheduling:
     def _refused(self, placement: Placement, down: set[str]) -> Iterator[set[str]]:
         """For each term, the nodes that ``PodTopologySpread.Filter`` or ``InterPodAffinity.Filter`` refuses."""
         for term, eligible in zip(self._terms, self._eligible, strict=True):
-            domains, nodes = (
-                self._domains[term.key],
-                eligible.intersection(self._nodes) - (down if term.honors else set()),
-            )
+            domains = self._domains[term.key]
+            nodes = eligible.intersection(self._nodes) - (down if term.honors else set())
             counts = Counter(domains[node] for node in placement if node in nodes and term.selects_self)
             if term.is_constraint:
                 names = {domains[node] for node in nodes}
@@ -144,9 +143,7 @@ class Scheduling:
 
     def _states(self, placement: Placement) -> dict[str, Hashable]:
         """Equal for nodes that are interchangeable together with their pods."""
-        kinds: dict[str, list[int]] = {}
-        for node, kind in zip(placement, self._kinds, strict=True):
-            kinds.setdefault(node, []).append(kind)
+        kinds = grouped(zip(placement, self._kinds, strict=True))
         return {node: (group, *sorted(kinds.get(node, ()))) for node, group in self._nodes.items()}
 
     def _distinct(self, placement: Placement, without: Collection[str] = ()) -> list[str]:

@@ -32,8 +32,6 @@ DEFAULT_RATE = 20.0
 DEFAULT_TIMEOUT = 2.0
 DEFAULT_LOAD = 200.0
 
-_SECURE = {"HTTPS"}
-
 
 @dataclass(frozen=True)
 class ServiceFrontend:
@@ -146,7 +144,7 @@ def _scheme_and_path(inventory: Inventory, workload: Workload, port: Object) -> 
         names = {p.get("name"): p.get("containerPort") for p in container.get("ports") or []}
         http_get = ((container.get("readinessProbe") or {}).get("httpGet")) or {}
         if http_get and names.get(http_get.get("port"), http_get.get("port")) == names.get(target, target):
-            secure = str(http_get.get("scheme", "HTTP")).upper() in _SECURE
+            secure = str(http_get.get("scheme", "HTTP")).upper() == "HTTPS"
             return ("https" if secure else "http"), str(http_get.get("path") or "/")
     return "tcp", ""
 

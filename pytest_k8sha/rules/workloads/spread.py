@@ -137,9 +137,8 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     # Anti-affinity and minDomains leave a pod Pending, for which an autoscaler adds a node.
     scales_up = any(not term.is_constraint or term.min_domains > 1 for term in binding)
     if cause and not (cause.scalable and scales_up):
-        return failure(
-            cause.code, f"{effective[0].description} cannot spread it: {cause.reason}", cause.remedy, cause.field
-        )
+        observation = f"{effective[0].description} cannot spread it: {cause.reason}"
+        return failure(cause.code, observation, cause.remedy, cause.field)
     gaps = [_gap(topology, workload, term) for term in binding]
     if gaps[0] and all(gaps):
         return failure(*gaps[0])
@@ -161,15 +160,9 @@ def _gap(topology: Topology, workload: Workload, term: Term) -> tuple[str, str, 
         return None
     inventory, domain = topology.inventory, PLACES[topology.canonical_key(term.key)]
     if other := _other_workload(inventory, workload, term):
-        return (
-            "spread-selector-too-broad",
-            (
-                f"its labelSelector {text(term.selector)} also counts the pods of {other}, so its own "
-                f"replicas may share one {domain}"
-            ),
-            f"set {term.field}.labelSelector to {own_labels(workload)}",
-            f"{term.field}.labelSelector",
-        )
+        field, effect = f"{term.field}.labelSelector", f"its own replicas may share one {domain}"
+        observation = f"its labelSelector {text(term.selector)} also counts the pods of {other}, so {effect}"
+        return "spread-selector-too-broad", observation, f"set {field} to {own_labels(workload)}", field
     strategy, replicas = workload.spec.get("strategy") or {}, inventory.wanted(workload)
     if workload.kind != "Deployment" or strategy.get("type") == "Recreate":
         return None
@@ -177,15 +170,9 @@ def _gap(topology: Topology, workload: Workload, term: Term) -> tuple[str, str, 
     remaining_domains = len(topology.domains(topology.specs(workload), term.key)) - 1
     # The last new pod joins all others only if each other domain still has enough old pods.
     if 0 < remaining_domains * (replicas - term.max_skew) <= surge:
-        return (
-            "spread-counts-old-pods",
-            (
-                f"the constraint also counts the old pods during a rolling update, so all {replicas} new pods "
-                f"may end up in one {domain}"
-            ),
-            f"set {term.field}.matchLabelKeys: [{revision_labels()[workload.kind]}]",
-            f"{term.field}.matchLabelKeys",
-        )
+        field, effect = f"{term.field}.matchLabelKeys", f"all {replicas} new pods may end up in one {domain}"
+        observation = f"the constraint also counts the old pods during a rolling update, so {effect}"
+        return "spread-counts-old-pods", observation, f"set {field}: [{revision_labels()[workload.kind]}]", field
     return None
 
 

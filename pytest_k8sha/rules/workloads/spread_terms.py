@@ -72,9 +72,8 @@ def terms_of(workload: Workload) -> Iterator[Term]:
         selects_self = selects(selector, workload.labels)
         yield Term(item, f"{CONSTRAINTS}[{index}]", description, hard, selector, selects_self, revision in keys)
     anti = (workload.pod.get("affinity") or {}).get("podAntiAffinity") or {}
-    preferred = [
-        w.get("podAffinityTerm") or {} for w in anti.get("preferredDuringSchedulingIgnoredDuringExecution") or []
-    ]
+    weighted = anti.get("preferredDuringSchedulingIgnoredDuringExecution") or []
+    preferred = [entry.get("podAffinityTerm") or {} for entry in weighted]
     for name, items in (("required", anti.get(REQUIRED) or []), ("preferred", preferred)):
         for item in items:
             selector = affinity_selector(workload, item)

@@ -44,9 +44,8 @@ def is_database(workload: Workload) -> bool:
         program = program_of(container)
         if _PROXY.search(program) or _TOOL.search(program):
             continue
-        ports = [
-            p.get("containerPort") for p in container.get("ports") or [] if not OBSERVED.search(str(p.get("name")))
-        ]
+        served = (port for port in container.get("ports") or [] if not OBSERVED.search(str(port.get("name"))))
+        ports = [port.get("containerPort") for port in served]
         if not _DATABASE.search(program):
             is_server = bool(ports) and ports[0] in DATA_PORTS
         elif ports:

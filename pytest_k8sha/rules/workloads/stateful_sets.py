@@ -67,10 +67,8 @@ def _pods(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]
         for container in (pod.get("status") or {}).get("containerStatuses") or []:
             restarts = int(container.get("restartCount") or 0)
             if restarts > RESTARTS:
-                yield (
-                    "frequent-restarts",
-                    f"{container['name']} of {pod['metadata']['name']} was restarted {restarts} times",
-                )
+                text = f"{container['name']} of {pod['metadata']['name']} was restarted {restarts} times"
+                yield "frequent-restarts", text
 
 
 def _claims(workload: Workload, phases: Mapping[tuple[str, str], str]) -> Iterator[tuple[str, str]]:

@@ -87,9 +87,8 @@ def _shares_node(inventory: Inventory, workload: Workload, claim: Object) -> boo
     pinned = workload.pod.get("nodeName") or HOST in (workload.pod.get("nodeSelector") or {})
     if pinned or HOST in _own_terms(workload, "podAffinity") or len(inventory.room(workload, HOST)) == 1:
         return True
-    volume = (inventory.indexes.objects_by_name("", "PersistentVolume", "") or {}).get(
-        value_at(claim, "spec.volumeName")
-    )
+    volumes = inventory.indexes.objects_by_name("", "PersistentVolume", "") or {}
+    volume = volumes.get(value_at(claim, "spec.volumeName"))
     terms = value_at(volume, "spec.nodeAffinity.required.nodeSelectorTerms") or []
     keys = {rule.get("key", "") for term in terms for rule in term.get("matchExpressions") or []}
     unattached = not {"local", "hostPath", "nfs"}.isdisjoint(value_at(volume, "spec") or {})

@@ -43,9 +43,8 @@ class Tie:
     domain: str
 
     def __str__(self) -> str:
-        return (
-            f"PersistentVolume {self.volume.name} (claim {self.volume.claim}) ties {self.volume.pod} to {self.domain}"
-        )
+        volume = self.volume
+        return f"PersistentVolume {volume.name} (claim {volume.claim}) ties {volume.pod} to {self.domain}"
 
 
 class Topology:
@@ -64,17 +63,11 @@ class Topology:
     @cached_property
     def nodes(self) -> list[Object]:
         """All nodes, as they would be if they were ready and not cordoned."""
-        return [
-            {
-                "metadata": node["metadata"],
-                "spec": {
-                    "taints": [
-                        t for t in (node.get("spec") or {}).get("taints") or [] if not node_lifecycle.is_temporary(t)
-                    ]
-                },
-            }
-            for node in (*self.inventory.nodes, *self.inventory.resting)
-        ]
+        nodes = []
+        for node in (*self.inventory.nodes, *self.inventory.resting):
+            taints = [t for t in value_at(node, "spec.taints") or [] if not node_lifecycle.is_temporary(t)]
+            nodes.append({"metadata": node["metadata"], "spec": {"taints": taints}})
+        return nodes
 
     @cached_property
     def zoned(self) -> bool:
@@ -83,9 +76,8 @@ class Topology:
 
     def specs(self, workload: Workload) -> list[Object]:
         """The template with the `SCHEDULING` fields of each pod, without duplicates."""
-        fields = [
-            {k: pod["spec"][k] for k in SCHEDULING if k in pod["spec"]} for pod in self.inventory.pods_of(workload)
-        ]
+        pods = self.inventory.pods_of(workload)
+        fields = [{k: pod["spec"][k] for k in SCHEDULING if k in pod["spec"]} for pod in pods]
         return [{**workload.pod, **values} for values in {repr(values): values for values in fields or [{}]}.values()]
 
     def matching(self, spec: Object, *, taints: bool = True) -> frozenset[str]:
@@ -147,9 +139,8 @@ class Topology:
         pods = [pod for pod, term in selecting if workload.namespace in scope(term, pod["metadata"]["namespace"])]
         for term in (term for term in terms_of(workload) if term.hard and not term.per_revision):
             selector = term.selector if term.is_constraint else term.obj.get("labelSelector")
-            pods += [
-                p for n in scope(term.obj, workload.namespace) for p in inventory.indexes.pod_labels(n).select(selector)
-            ]
+            for namespace in scope(term.obj, workload.namespace):
+                pods += inventory.indexes.pod_labels(namespace).select(selector)
         if ports := set(workload.host_ports):
             pods += [pod for pod in inventory.pods if ports.intersection(Workload(pod, pod).host_ports)]
         its_pods = set(map(id, inventory.pods_of(workload)))
@@ -218,6 +209,4 @@ def _affinity(volume: Object) -> Object:
     if not required and (zones := next((labels[key] for key in ZONE_KEYS if key in labels), "")):
         in_zones = {"key": ZONE, "operator": "In", "values": zones.split("__")}
         required = {"nodeSelectorTerms": [{"matchExpressions": [in_zones]}]}
-    return (
-        {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}} if required else {}
-    )
+    return node_affinity.requiring(required) if required else {}

@@ -57,9 +57,8 @@ def left_out(inventory: Inventory) -> Iterator[Finding]:
     yield from unjudged(inventory)
     for workload in inventory.workloads:
         if workload.scalable and not inventory.wanted(workload):
-            hint = (
-                " although it has an autoscaler (see AVL-HPA-001)" if inventory.indexes.autoscaler_of(workload) else ""
-            )
+            scaler = inventory.indexes.autoscaler_of(workload)
+            hint = " although it has an autoscaler (see AVL-HPA-001)" if scaler else ""
             if reason := scale_to_zero.intended(inventory.indexes, workload):
                 yield Finding.skipped(workload, reason)
             else:

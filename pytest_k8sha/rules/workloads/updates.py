@@ -145,14 +145,9 @@ def _recreate(inventory: Inventory, topology: Topology, workload: Workload) -> F
             remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 1, maxSurge: 0"
     elif inventory.wanted(workload) == 1:
         remedy = shared_claims.qualified(workload, remedy)
-    return Finding.failed(
-        workload,
-        "strategy Recreate: every update stops all replicas before the first new one starts",
-        rule=_RULE,
-        remedy=remedy,
-        field="spec.strategy.type",
-        code="recreate-strategy",
-    )
+    observation = "strategy Recreate: every update stops all replicas before the first new one starts"
+    field = "spec.strategy.type"
+    return Finding.failed(workload, observation, rule=_RULE, remedy=remedy, field=field, code="recreate-strategy")
 
 
 def _parameters(workload: Workload) -> tuple[str, Object]:

@@ -10,7 +10,7 @@ from functools import cached_property
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.workloads import admission_requests
+from pytest_k8sha.rules.workloads import admission_requests, pod_resources
 from pytest_k8sha.rules.workloads.admission_requests import NAME_LABEL, Request
 from pytest_k8sha.rules.workloads.model import Object, controller
 from pytest_k8sha.rules.workloads.webhooks import RULE, Hook
@@ -47,11 +47,8 @@ class ClusterState:
             if pod["metadata"]["namespace"] in SYSTEM_NAMESPACES and controller(pod).get("kind") != "Node"
         }
         samples = list(pods.values()) or [{"metadata": {"namespace": "kube-system"}}]
-        return [
-            request
-            for pod in samples
-            for request in admission_requests.to_start(pod, self.namespace(pod["metadata"]["namespace"]))
-        ]
+        homes = ((pod, self.namespace(pod["metadata"]["namespace"])) for pod in samples)
+        return [request for pod, home in homes for request in admission_requests.to_start(pod, home)]
 
     @cached_property
     def dependencies(self) -> dict[str, set[str]]:
@@ -95,14 +92,11 @@ def _port(hook: Hook) -> Iterator[Finding]:
         observation = f"its Service has no port {number}, so every request that it matches is rejected"
         yield _failed(hook, "missing-port", observation, "set clientConfig.service.port to a port of the Service")
     elif isinstance(target := port.get("targetPort"), str) and hook.pods:
-        containers = [
-            c for pod in hook.pods for key in ("containers", "initContainers") for c in pod["spec"].get(key, [])
-        ]
+        containers = [container for pod in hook.pods for container in pod_resources.containers(pod["spec"])]
         if not any(p.get("name") == target for container in containers for p in container.get("ports") or []):
             observation = f"no pod has the port {target} that its Service targets, so the Service has no endpoints"
-            yield _failed(
-                hook, "missing-target-port", observation, "set targetPort of the Service to a port of the pods"
-            )
+            remedy = "set targetPort of the Service to a port of the pods"
+            yield _failed(hook, "missing-target-port", observation, remedy)
 
 
 def _ca_bundle(hook: Hook) -> Iterator[Finding]:

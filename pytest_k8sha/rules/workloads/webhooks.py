@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.selectors import covers, selects
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import admission_requests, match_conditions
 from pytest_k8sha.rules.workloads.model import controller, is_serving
@@ -141,9 +142,7 @@ def read_all(cluster: Cluster) -> Iterator[Hook]:
     """The webhooks that have a Service, in all namespaces."""
     namespaces = {n["metadata"]["name"]: n for n in cluster.snapshot.list("v1", "Namespace")}
     services = {(s["metadata"]["namespace"], s["metadata"]["name"]): s for s in cluster.snapshot.list("v1", "Service")}
-    pods: dict[str, list[Object]] = {}
-    for pod in cluster.snapshot.list("v1", "Pod"):
-        pods.setdefault(pod["metadata"]["namespace"], []).append(pod)
+    pods = grouped((pod["metadata"]["namespace"], pod) for pod in cluster.snapshot.list("v1", "Pod"))
     for kind, configuration, webhook in configured(cluster):
         service_reference = (webhook.get("clientConfig") or {}).get("service") or {}
         namespace, name = service_reference.get("namespace", ""), service_reference.get("name", "")
@@ -164,13 +163,9 @@ def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
         elif not hook.webhook.get("rules"):
             yield Finding.skipped(hook, "it has no rules, so it is never called")
         elif not hook.service.get("spec"):
-            yield Finding.failed(
-                hook,
-                "failurePolicy Fail, and its Service does not exist, so every request that it matches is rejected",
-                rule=RULE,
-                remedy="correct clientConfig.service, or delete the configuration if its program was uninstalled",
-                code="missing-service",
-            )
+            text = "failurePolicy Fail, and its Service does not exist, so every request that it matches is rejected"
+            remedy = "correct clientConfig.service, or delete the configuration if its program was uninstalled"
+            yield Finding.failed(hook, text, rule=RULE, remedy=remedy, code="missing-service")
         elif not hook.has_selector:
             yield Finding.skipped(hook, "its Service selects no pods, so its replicas are not known")
         else:
@@ -198,9 +193,8 @@ def _own_pods(hook: Hook) -> Finding:
         requests += [admission_requests.Request(verb, "", "secrets", hook.home) for verb in ("CREATE", "UPDATE")]
     name, blocks = f"{hook}, its own pods", hook.matches(requests)
     if blocks is None:
-        return Finding.inconclusive(
-            name, "cannot evaluate whether its matchConditions exclude its own pods", about=hook
-        )
+        reason = "cannot evaluate whether its matchConditions exclude its own pods"
+        return Finding.inconclusive(name, reason, about=hook)
     matched = sorted({str(request) for request in requests if request.matched_by(hook.webhook)})
     observation = "it does not intercept its own pods"
     if any(request.startswith("CREATE pods in") for request in matched):

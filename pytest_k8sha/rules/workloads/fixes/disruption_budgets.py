@@ -51,9 +51,8 @@ def _unused_budget(inventory: Inventory, workload: Workload) -> Object | None:
     indexes, namespace = inventory.indexes, workload.namespace
     budget = next((b for b in indexes.budgets[namespace] if b["metadata"]["name"] == workload.name), None)
     selector = value_at(budget, "spec.selector")
-    in_use = any(indexes.pod_labels(namespace).select(selector)) or any(
-        indexes.template_labels(namespace).select(selector)
-    )
+    labels = indexes.pod_labels(namespace), indexes.template_labels(namespace)
+    in_use = any(any(index.select(selector)) for index in labels)
     return None if budget is None or in_use or owner_of(budget) else budget
 
 
@@ -65,9 +64,8 @@ def cover(planner: Planner, workload: Workload) -> Fix | None:
         return None
     allowed = _max_unavailable(inventory, workload)
     effect = f"drains then evict at most {allowed} of its pods at a time"
-    namesake = (
-        f"{'StatefulSet' if workload.kind == 'Deployment' else 'Deployment'} {workload.namespace}/{workload.name}"
-    )
+    other_kind = "StatefulSet" if workload.kind == "Deployment" else "Deployment"
+    namesake = f"{other_kind} {workload.namespace}/{workload.name}"
     name = f"{workload.name}-{workload.kind.lower()}" if namesake in inventory.indexes.by_name else workload.name
     if name == workload.name and (unused := _unused_budget(inventory, workload)):
         spec = limit(unused, allowed).body["spec"] | {"selector": replacing(unused["spec"].get("selector"), selector)}
@@ -82,9 +80,8 @@ def cover(planner: Planner, workload: Workload) -> Fix | None:
         spec["unhealthyPodEvictionPolicy"] = "AlwaysAllow"
     metadata = {"name": name, "namespace": workload.namespace}
     manifest = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
-    return Fix(
-        f"Create a PodDisruptionBudget for {workload}; {effect}.", (changes.create(manifest, like=workload.obj),)
-    )
+    summary = f"Create a PodDisruptionBudget for {workload}; {effect}."
+    return Fix(summary, (changes.create(manifest, like=workload.obj),))
 
 
 def _deduplicate(inventory: Inventory, workload: Workload) -> Fix | None:

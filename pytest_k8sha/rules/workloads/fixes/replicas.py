@@ -70,9 +70,8 @@ def scale_up(planner: Planner, workload: Workload) -> Fix | None:
     if spread is None or budget is None or (is_single and {*spread.keys} != required):
         return None
     spec = spread.patch(workload) if is_single or any(term.hard for term in terms_of(workload)) else {}
-    effects = [f"spread over {spread}"] * bool(spec) + ["with a PodDisruptionBudget that allows one eviction"] * len(
-        budget
-    )
+    effects = [f"spread over {spread}"] if spec else []
+    effects += ["with a PodDisruptionBudget that allows one eviction"] * len(budget)
     rollout = f"; {rollouts.side_effect(workload)}" if spec else ""
     stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
     if stops_all or rollouts.unavailable(workload, REPLICAS) > 1:

@@ -61,11 +61,8 @@ def can_replace_pods(planner: Planner, workload: Workload) -> bool:
     if not pods or not all(map(is_ready, pods)) or (workload.scalable and len(pods) != workload.replicas):
         return False
     strategy = workload.spec.get("updateStrategy") or {}
-    if (
-        workload.spec.get("paused")
-        or strategy.get("type") == "OnDelete"
-        or value_at(strategy, "rollingUpdate.partition")
-    ):
+    is_manual = workload.spec.get("paused") or strategy.get("type") == "OnDelete"
+    if is_manual or value_at(strategy, "rollingUpdate.partition"):
         return False
     if workload.spec.get("volumeClaimTemplates") or (len(pods) == 1 and holds_data(workload)):
         return False
@@ -146,9 +143,7 @@ def fix(planner: Planner, result: Finding) -> Fix | None:
         allowed = [total - stay for total, stay in (counts(inventory, b) for b in inventory.budgets_of(workload))]
         if recreated or min([inventory.wanted(workload) - 1, *allowed]) < 1:
             return None
-        strategy, summary = (
-            {"rollingUpdate": {"maxUnavailable": 1}},
-            f"Let updates of {workload} stop one pod at a time",
-        )
+        strategy = {"rollingUpdate": {"maxUnavailable": 1}}
+        summary = f"Let updates of {workload} stop one pod at a time"
     effect = "; two versions then run side by side during an update" if recreated else ""
     return Fix(f"{summary}{effect}.", (changes.patch(workload.obj, {"spec": {"strategy": strategy}}, "merge"),))

@@ -87,18 +87,15 @@ def _has_other_restrictions(planner: Planner, workload: Workload) -> bool:
     """Whether volumes or other pods also decide where a pod may run."""
     pod = workload.pod
     has_volumes = any(claim_names(pod)) or any("hostPath" in volume for volume in pod.get("volumes") or [])
-    return bool(
-        has_volumes or value_at(pod, f"affinity.podAffinity.{REQUIRED}") or planner.topology.other_pods(workload)
-    )
+    has_affinity = value_at(pod, f"affinity.podAffinity.{REQUIRED}")
+    return bool(has_volumes or has_affinity or planner.topology.other_pods(workload))
 
 
 def blocks(topology: Topology, workload: Workload, constraints: list[Object]) -> bool:
     """Whether one of these constraints may keep a pod Pending, at the lowest or the highest number of replicas. A
     Deployment places its new pods afresh; a StatefulSet starts from its current placement."""
-    template = {
-        "metadata": {"labels": workload.labels},
-        "spec": workload.pod | {"topologySpreadConstraints": constraints},
-    }
+    spec = workload.pod | {"topologySpreadConstraints": constraints}
+    template = {"metadata": {"labels": workload.labels}, "spec": spec}
     terms, inventory = required_terms(Workload(workload.obj, template)), topology.inventory
     pods = [] if workload.kind == "Deployment" else inventory.pods_of(workload)
     most = value_at(inventory.indexes.autoscaler_of(workload), "spec.maxReplicas") or 0

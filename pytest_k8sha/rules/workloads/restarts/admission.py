@@ -90,9 +90,8 @@ class Admission:
         if undecided := sorted(name for name, message in denials.items() if message is None):
             yield pod.skipped(f"cannot evaluate {', '.join(undecided)}; {self.hint}")
         elif not any(denials.values()):
-            yield pod.passed(
-                f"admitted by {', '.join(denials)}" if denials else "no admission policy applies to its pods"
-            )
+            names = ", ".join(denials)
+            yield pod.passed(f"admitted by {names}" if denials else "no admission policy applies to its pods")
 
     def mutators(self, pod: NextPod) -> list[str]:
         """The webhooks and policies that may change the pod."""
@@ -156,9 +155,8 @@ class Admission:
         except ApiError as error:
             if "exceeded quota" in error.message:  # quotas are checked last, and the old pod still counts
                 return ""
-            if _DENIER.search(error.message) or re.search(
-                "violates PodSecurity|failed quota| per (Container|Pod) is", error.message
-            ):
+            is_built_in = re.search("violates PodSecurity|failed quota| per (Container|Pod) is", error.message)
+            if is_built_in or _DENIER.search(error.message):
                 return error.message
             if error.status not in {400, 403, 422}:
                 call = re.search(r'failed calling webhook "[\w.-]+"', error.message)  # the rest can quote its response
@@ -174,14 +172,10 @@ class Admission:
         if not (unmet := pod_security.violations(pod.pod, level, minor)):
             return
         # An upgrade of the server can tighten "latest", so only a violation of the first stable version proves this.
-        if (
-            pod.sample
-            and _created_under_label(pod.sample, namespace)
-            and pod_security.violations(pod.pod, level, min(minor, 25))
-        ):
-            yield pod.skipped(
-                f"a pod that violates Pod Security {level} was admitted under that label, so it is exempt"
-            )
+        is_under_label = pod.sample and _created_under_label(pod.sample, namespace)
+        if is_under_label and pod_security.violations(pod.pod, level, min(minor, 25)):
+            reason = f"a pod that violates Pod Security {level} was admitted under that label, so it is exempt"
+            yield pod.skipped(reason)
             return
         yield pod.failed(
             f"pod-security:{level}",

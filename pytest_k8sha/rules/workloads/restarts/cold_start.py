@@ -109,9 +109,8 @@ class ColdStart:
                 else:
                     plugins = [name for name in self._members if name.startswith("DaemonSet ")]
                     yield from ((name, _Need(_MAY_MOUNT, certain=False)) for name in plugins)
-            if server := self._server(
-                value_at(volume, "nfs.server") or value_at(volume, "csi.volumeAttributes.server")
-            ):
+            address = value_at(volume, "nfs.server") or value_at(volume, "csi.volumeAttributes.server")
+            if server := self._server(address):
                 yield server, _Need(_MOUNTS)
         if _resolves_services(spec) and not _is_dns(pod):
             yield DNS, _Need("resolves a Service name with")
@@ -124,9 +123,8 @@ class ColdStart:
             return ""
         namespace, selector = service["metadata"]["namespace"], service["spec"].get("selector")
         ref = ObjectRef("Service", service["metadata"]["name"], namespace)
-        if pods := [
-            p for p in self._pods if p["metadata"]["namespace"] == namespace and covers(selector, labels_of(p))
-        ]:
+        candidates = (pod for pod in self._pods if pod["metadata"]["namespace"] == namespace)
+        if pods := [pod for pod in candidates if covers(selector, labels_of(pod))]:
             self._refs[str(ref)] = ref
             self._members.setdefault(str(ref), pods)
         return str(ref)

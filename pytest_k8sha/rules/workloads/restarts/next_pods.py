@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import limit_ranges, remedies
 from pytest_k8sha.rules.workloads.objects import annotations_of, is_terminated, labels_of, newest, owner_of, value_at
 from pytest_k8sha.rules.workloads.topology import claim_names
@@ -61,9 +62,8 @@ class NextPod:
     def pod(self) -> Object:
         """The pod that validating admission would see."""
         priority = value_at(self.sample, "spec.priorityClassName")
-        return self.manifest(
-            self.sample or self.template, self.spec | ({"priorityClassName": priority} if priority else {})
-        )
+        spec = self.spec | ({"priorityClassName": priority} if priority else {})
+        return self.manifest(self.sample or self.template, spec)
 
     @property
     def distinct_pods(self) -> list[Object]:
@@ -120,9 +120,7 @@ def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterato
         for kind in ("Job", "CronJob")
     )
     owners = {obj["metadata"].get("uid"): obj for obj in (*inventory.replica_sets, *jobs)}
-    job_uids: dict[str, list[str]] = {}
-    for job in jobs:
-        job_uids.setdefault(owner_of(job).get("uid", ""), []).append(job["metadata"]["uid"])
+    job_uids = grouped((owner_of(job).get("uid", ""), job["metadata"]["uid"]) for job in jobs)
     for workload in (
         *inventory.workloads,
         *(Workload(obj, controllers=tuple(job_uids.get(obj["metadata"]["uid"], ()))) for obj in cron_jobs),
@@ -144,9 +142,8 @@ def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterato
 def _creates_pods(inventory: Inventory, workload: Workload) -> bool:
     if workload.group == "batch":
         return not workload.spec.get("suspend")
-    return bool(
-        inventory.wanted(workload) if workload.scalable else value_at(workload.obj, "status.desiredNumberScheduled")
-    )
+    count = inventory.wanted(workload) if workload.scalable else value_at(workload.obj, "status.desiredNumberScheduled")
+    return bool(count)
 
 
 def _is_current(workload: Workload, template: Object, pod: Object, owners: Mapping[object, Object]) -> bool:

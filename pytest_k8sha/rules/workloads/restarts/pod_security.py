@@ -82,10 +82,8 @@ def _context(part: Object, spec: Object, minor: int, *, restricted: bool) -> Ite
     yield "privileged: false", context.get("privileged")
     yield "windowsOptions.hostProcess: false", value_at(context, "windowsOptions.hostProcess")
     yield "appArmorProfile.type: RuntimeDefault", value_at(context, "appArmorProfile.type") not in _PROFILES
-    yield (
-        "seccompProfile.type: RuntimeDefault",
-        minor >= 19 and value_at(context, "seccompProfile.type") not in _PROFILES,
-    )
+    seccomp = value_at(context, "seccompProfile.type")
+    yield "seccompProfile.type: RuntimeDefault", minor >= 19 and seccomp not in _PROFILES
     yield "no SELinux user or role", selinux.get("user") or selinux.get("role")
     yield "seLinuxOptions.type: container_t", _SELINUX_TYPES_SINCE.get(selinux.get("type", ""), minor + 1) > minor
     if restricted or not _may_be_root(spec, minor):

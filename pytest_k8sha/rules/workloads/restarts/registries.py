@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
 from pytest_k8sha.core import clock, commands, http_request
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.workloads.pod_resources import containers
 
 if TYPE_CHECKING:
@@ -74,8 +74,7 @@ class Registries:
         """Yield a result for each image of each workload. Each image is requested once."""
         uses = [(pod, name, parse(name)) for pod in pods for name in _pulled_images(pod)]
         images = sorted({image for _, _, image in uses if image and self._allows(image.registry)})
-        with ThreadPoolExecutor(4) as pool:
-            answers = dict(zip(images, pool.map(self._answer, images), strict=True))
+        answers = dict(zip(images, parallel_map(self._answer, images, workers=4), strict=True))
         for pod, name, image in uses:
             if image is None:
                 yield pod.skipped(f"cannot parse the image name {name}")
@@ -84,12 +83,8 @@ class Registries:
             elif answers[image] is True:
                 yield pod.passed(f"image {name} exists")
             elif answers[image] is False:
-                observation = (
-                    f"the registry no longer has image {name}, so a node that must pull it cannot start the pod"
-                )
-                yield pod.failed(
-                    f"missing-image:{name}", observation, "push the image again", "use an image that exists"
-                )
+                text = f"the registry no longer has image {name}, so a node that must pull it cannot start the pod"
+                yield pod.failed(f"missing-image:{name}", text, "push the image again", "use an image that exists")
             else:
                 yield pod.unknown(f"it is unknown whether image {name} exists: {answers[image]}")
 
@@ -125,9 +120,8 @@ class Registries:
             if codes & {"MANIFEST_UNKNOWN", "NOT_FOUND"} or (logged_in and "NAME_UNKNOWN" in codes):
                 return False
         self._require_success(image, reply)
-        if "docker-content-digest" not in reply.headers and "application/vnd." not in reply.headers.get(
-            "content-type", ""
-        ):
+        media_type = reply.headers.get("content-type", "")
+        if "docker-content-digest" not in reply.headers and "application/vnd." not in media_type:
             raise Inconclusive("the response is not a manifest")
         return True
 

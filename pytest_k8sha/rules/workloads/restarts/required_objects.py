@@ -93,9 +93,8 @@ def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list
         for secret in value_at(lookup.find(kind, name, pod.namespace), "spec.secretObjects") or ()
     }
     yield pod.namespace, [r for r in required if r.kind == "Secret" and r.name not in synced]
-    sources = (
-        value_at(lookup.volume_of(r.name, pod.namespace), "spec.csi") or {} for r in required if r.kind == _CLAIM
-    )
+    volumes = (lookup.volume_of(r.name, pod.namespace) for r in required if r.kind == _CLAIM)
+    sources = (value_at(volume, "spec.csi") or {} for volume in volumes)
     names = {(csi[key]["namespace"], csi[key]["name"]) for csi in sources for key in _VOLUME_SECRETS if key in csi}
     for namespace, name in sorted(names):
         yield namespace, [Reference("Secret", name)]
