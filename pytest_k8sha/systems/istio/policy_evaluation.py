@@ -175,9 +175,8 @@ class Istio(Mesh):
 
     def inbound(self, target: Workload) -> InboundProxy | None:
         pod = target.pod
-        nearby = [
-            i for home in sorted({self._settings.root, pod.namespace.name}) for i in self._by_namespace.get(home, ())
-        ]
+        homes = sorted({self._settings.root, pod.namespace.name})
+        nearby = [index for home in homes for index in self._by_namespace.get(home, ())]
         selecting = [i for i in nearby if _selector(self._policies[i]).items() <= pod.labels.items()]
         strict, disabled = self._mutual_tls(pod)
         if not selecting and strict is False:
@@ -185,9 +184,8 @@ class Istio(Mesh):
         names = ", ".join(policy_name(self._policies[index]) for index in selecting[:3]) or "PeerAuthentication"
         proxy = self.proxy(target.obj) if target.count else _injected(pod.namespace.labels)
         if proxy is None and target.count:
-            return InboundProxy(
-                (allow_all(f"the pod has no Istio proxy to enforce {names}", default=True),), exists=False
-            )
+            reason = f"the pod has no Istio proxy to enforce {names}"
+            return InboundProxy((allow_all(reason, default=True),), exists=False)
         if proxy is None or proxy.mode == "other":
             subject = "a gateway or a pod without redirection" if proxy else "a new pod, which may get no proxy"
             return InboundProxy((Step(Unknown(f"{names} for {subject}"), "allow"),), exists=False)
@@ -218,12 +216,8 @@ class Istio(Mesh):
             revisions = {proxy.revision}
         elif pod.namespace.labels.get(REVISION) in revisions:
             revisions = {pod.namespace.labels[REVISION]}
-        authentications = (
-            obj
-            for obj in self._authentications
-            if obj["metadata"]["namespace"] in {home, self._settings.root}
-            and _selector(obj).items() <= pod.labels.items()
-        )
+        nearby = (obj for obj in self._authentications if obj["metadata"]["namespace"] in {home, self._settings.root})
+        authentications = (obj for obj in nearby if _selector(obj).items() <= pod.labels.items())
         for obj in (*(self._policies[i] for i in indexes if not _has_target(self._policies[i])), *authentications):
             if (label := labels_of(obj).get(REVISION)) is not None and revisions != {label}:
                 return f"{policy_name(obj)}, which applies only to the revision {label}"
@@ -293,11 +287,9 @@ def _allow_rule(policy: Object, number: int) -> AllowRule | None:
     name, rules = f"spec.rules[{number}] of {policy_name(policy)}", _spec(policy).get("rules")
     if not (rules and isinstance(rules, list) and isinstance(rule := rules[number], dict)):
         return None
-    return (
-        AllowRule(name)
-        if rule.get("from")
-        else without_source(name, "from", "to" if rules[1:] and "to" in rule else "")
-    )
+    if rule.get("from"):
+        return AllowRule(name)
+    return without_source(name, "from", "to" if rules[1:] and "to" in rule else "")
 
 
 def _mode(entry: Object | None, inherited: str) -> str:

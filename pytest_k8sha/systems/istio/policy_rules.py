@@ -116,9 +116,8 @@ class RuleReader:
             return any(_pattern(ACCOUNT, value).holds(domain) for domain in self.trust_domains)
         if key == "source.serviceAccount":
             namespace, _, name = value.rpartition("/")
-            return all_of(
-                [equals("source", "namespace", namespace or self.namespace), equals("source", "account", name)]
-            )
+            namespace = namespace or self.namespace
+            return all_of([equals("source", "namespace", namespace), equals("source", "account", name)])
         if self.filter == "ztunnel" or "*" not in value:
             return _pattern(Variable("source", "namespace"), value)
         # A sidecar matches the wildcard against the whole identity, where it can run past the namespace.

@@ -92,11 +92,8 @@ class Istio(ServiceMesh):
 
     def control_plane(self, cluster: Cluster) -> list[tuple[Object, str]]:
         pods = cluster.resource("v1", "Pod").list(labels="app=istiod")
-        return [
-            (pod, "discovery")
-            for pod in pods
-            if value_at(pod, "status.phase") == "Running" and not is_being_deleted(pod)
-        ]
+        running = (pod for pod in pods if value_at(pod, "status.phase") == "Running")
+        return [(pod, "discovery") for pod in running if not is_being_deleted(pod)]
 
 
 def _access(service: MeshService, mode: str, rule: Mapping[str, object]) -> list[Object]:
