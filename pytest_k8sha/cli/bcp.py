@@ -12,7 +12,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.app import NOTHING_EVALUATED
 from pytest_k8sha.core import clock, files
-from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.errors import write_errors
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
@@ -246,8 +246,6 @@ def _show(entries: Sequence[Occurrence], opened: Files, day: date, year: int | N
 
 
 def _write(path: Path, content: str | bytes) -> None:
-    try:
+    with write_errors(path):
         path.parent.mkdir(parents=True, exist_ok=True)
         files.write(path, content, mode=0o644)
-    except OSError as error:
-        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error

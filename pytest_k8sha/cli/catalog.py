@@ -66,9 +66,7 @@ def mutants(fixtures: Path) -> dict[str, list[str]]:
         head, _, _ = text.partition("\npatch:")  # the patch is long and names no check
         data = yaml_io.load(head if "\nchecks:" in head else text)
         if isinstance(data, dict) and isinstance(data.get("checks"), list):
-            checks_by_mutant[path.relative_to(root).with_suffix("").as_posix()] = [
-                str(check) for check in data["checks"]
-            ]
+            checks_by_mutant[path.relative_to(root).with_suffix("").as_posix()] = list(map(str, data["checks"]))
     return checks_by_mutant
 
 

@@ -164,9 +164,7 @@ def _cluster(
     finally:
         interruption.hold()
         remains += sweep(folder.path, settings, registry, lambda _: None, ways=WAYS).remains
-        remains += [
-            f"{leftover.what} on {leftover.cluster}: {leftover.problem}" for leftover in provisioner.dismiss(folder)
-        ]
+        remains += [f"{item.what} on {item.cluster}: {item.problem}" for item in provisioner.dismiss(folder)]
         folder.close(clean=not remains)
         for text in remains:
             _note(f"remains: {text}")

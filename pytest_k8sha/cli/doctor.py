@@ -103,9 +103,8 @@ def _python() -> Iterator[Item]:
     if system.startswith("linux"):
         yield Item("python", "system", GOOD, system)
     elif system == "darwin":
-        yield Item(
-            "python", "system", WARNING, "macOS: the processes of a killed run keep running until `k8sha recover`"
-        )
+        seen = "macOS: the processes of a killed run keep running until `k8sha recover`"
+        yield Item("python", "system", WARNING, seen)
     else:
         yield Item("python", "system", BAD, f"{system}: the local provider needs Linux or macOS", "use Linux or WSL")
 
@@ -137,19 +136,13 @@ def _programs(settings: Settings) -> Iterator[Item]:
     if go:
         yield Item("programs", "go", GOOD, go)
     else:
+        seen = "not installed; needed only to build programs"
         remedy = "install Go, or set K8SHA_BIN_DIR to a folder with the programs" if missing else ""
-        yield Item(
-            "programs", "go", WARNING if missing else GOOD, "not installed; needed only to build programs", remedy
-        )
+        yield Item("programs", "go", WARNING if missing else GOOD, seen, remedy)
     free = _free(settings.cache)
     if missing and free is not None and free < BUILD_MIB:
-        yield Item(
-            "programs",
-            "room to build",
-            WARNING,
-            f"{free} MiB free for {settings.cache}",
-            f"a build needs {BUILD_MIB} MiB",
-        )
+        seen = f"{free} MiB free for {settings.cache}"
+        yield Item("programs", "room to build", WARNING, seen, f"a build needs {BUILD_MIB} MiB")
 
 
 def _snapshot_tools(finder: Finder) -> Item:
@@ -344,8 +337,5 @@ def _show(items: list[Item], probed: dict[str, dict[str, Any]], *, good: bool) -
         console.say(f"  API groups: {', '.join(groups)}")
         for problem in facts["problems"]:
             console.say(f"  could not be probed: {problem}")
-    console.say(
-        "\nthe local provider can run here"
-        if good
-        else "\nthe local provider cannot run here, or a cluster has a problem; see BAD above"
-    )
+    verdict = "can run here" if good else "cannot run here, or a cluster has a problem; see BAD above"
+    console.say(f"\nthe local provider {verdict}")

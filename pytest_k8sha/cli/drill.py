@@ -34,10 +34,8 @@ def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
         if str(file) not in examples:
             raise UsageError("neither a file nor a bundled drill", value=str(file), allowed=examples)
         file = examples[str(file)]
-    overrides = (
-        options.read_fleet(cluster, fleet and fleet.absolute(), Registry()).clusters if cluster or fleet else None
-    )
-    return files.load(file, overrides)
+    spec = options.read_fleet(cluster, fleet and fleet.absolute(), Registry()) if cluster or fleet else None
+    return files.load(file, spec.clusters if spec else None)
 
 
 @drill.command("check")
@@ -94,9 +92,8 @@ def _action(loaded: Drill, location: Location, step: Step) -> str:
         return ""
     if isinstance(value, str):
         return value
-    return yaml.safe_dump(value, default_flow_style=True, allow_unicode=True, sort_keys=False, width=10**6).strip()[
-        1:-1
-    ]
+    text = yaml.safe_dump(value, default_flow_style=True, allow_unicode=True, sort_keys=False, width=10**6)
+    return text.strip()[1:-1]
 
 
 def _preflight(loaded: Drill) -> dict[Location, str]:
@@ -115,11 +112,8 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
     with temporary.folder() as private:
         for name, order in loaded.clusters.items():
             cluster = opened(settings, registry, name, order, private)
-            if (
-                not cluster
-                or not provisioner.alive(cluster.state)
-                or provisioner.unlike(FleetSpec(clusters={name: order}))
-            ):
+            spec = FleetSpec(clusters={name: order})
+            if not cluster or not provisioner.alive(cluster.state) or provisioner.unlike(spec):
                 continue
             cluster.ceiling = loaded.ceiling(name)  # for the preflight; the guard still allows only reads
             cluster.client.get("/version")

@@ -107,9 +107,8 @@ class View:
         footer = "aborting: rolling back the drill" if self._runner.interrupted.is_set() else "Ctrl-C aborts"
         if context and context.recorder.result.ended:
             footer = str(context.recorder.result.verdict)
-        return Panel(
-            Group(*parts), title=Text(f"{one_line(drill.name)} · {_time(self._clock.spent)}", "bold"), subtitle=footer
-        )
+        title = Text(f"{one_line(drill.name)} · {_time(self._clock.spent)}", "bold")
+        return Panel(Group(*parts), title=title, subtitle=footer)
 
     def _manual_step(self, context: Context) -> list[RenderableType]:
         for question in context.checkpoint.questions():
@@ -158,10 +157,8 @@ def _tiles(context: Context) -> list[RenderableType]:
             for title, (text, colour) in tiles.items()
         )
     )
-    lines = (
-        f"{sparkline(samples, now)} {one_line(source.name)}"
-        for source, samples in zip(monitor.sources, series, strict=False)
-    )
+    sources = zip(monitor.sources, series, strict=False)
+    lines = (f"{sparkline(samples, now)} {one_line(source.name)}" for source, samples in sources)
     return [grid, *(Text(line, no_wrap=True, overflow="ellipsis") for line in lines)]
 
 

@@ -93,9 +93,8 @@ def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan
     failover_plan = plans.load(plan)
     if cluster:
         _check_ceiling(cluster, ceiling)
-    states = (
-        _mechanism_cluster(failover_plan.mechanism.object.cluster, cluster) if failover_plan.mechanism.object else {}
-    )
+    patch = failover_plan.mechanism.object
+    states = _mechanism_cluster(patch.cluster, cluster) if patch else {}
     with opened(states, ceiling=ceiling) as clusters:
         yield failover_plan, mechanism(failover_plan, plan.absolute().parent, clusters)
 
@@ -132,11 +131,8 @@ def _mechanism_cluster(name: str, cluster: str) -> dict[str, ClusterState]:
             f"cluster {name} must be a kubeconfig context", value=cluster, remedy=f"--cluster {name}=context:…"
         )
     provider_options = order.provider_options(registry).model_dump()
-    return {
-        name: ClusterState(
-            name, "context", "", provider_options["kubeconfig"] or "", order.argument or "", options=provider_options
-        )
-    }
+    kubeconfig, context = provider_options["kubeconfig"] or "", order.argument or ""
+    return {name: ClusterState(name, "context", "", kubeconfig, context, options=provider_options)}
 
 
 def _send_command(

@@ -152,7 +152,6 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
 
 
 def _gaps(model: ReportModel) -> dict[str, Any]:
-    from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.reports import gaps
 
     without_verdict = (Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED)

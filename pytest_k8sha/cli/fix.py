@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options, recorded_run
-from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.errors import UsageError, write_errors
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.fix_plan import Plan
@@ -101,16 +101,12 @@ def _write(plan: Plan, out: Path) -> list[Path]:
     from pytest_k8sha.reports import fix_plan
 
     contents = {out / name: text for name, text in fix_plan.files(plan).items()}
-    try:
+    with write_errors(out, remedy="name another folder with --out"):
         if out.exists() and any(out.iterdir()):
             raise UsageError("the folder is not empty", value=str(out), remedy="delete it, or name another with --out")
         for path, text in contents.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             files.write(path, text, mode=0o755 if path.name == fix_plan.SCRIPT else 0o644)
-    except OSError as error:
-        raise EnvironmentFailure(
-            f"{out} cannot be written ({error.strerror})", remedy="name another folder with --out"
-        ) from error
     return list(contents)
 
 

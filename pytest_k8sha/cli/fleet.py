@@ -119,13 +119,8 @@ def drift(
             sets = {n: [o for o in s if not is_system(o["metadata"].get("namespace", ""))] for n, s in sets.items()}
         differences = drifts.compare(sets, declared)
     if as_json:
-        console.dump(
-            {
-                "objects": {n: len(o) for n, o in sets.items()},
-                "differences": [d.as_dict() for d in differences],
-                **({"skipped": skipped} if skipped else {}),
-            }
-        )
+        result = {"objects": {n: len(o) for n, o in sets.items()}, "differences": [d.as_dict() for d in differences]}
+        console.dump({**result, "skipped": skipped} if skipped else result)
     else:
         for difference in differences:
             console.say(str(difference))

@@ -11,7 +11,7 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
@@ -79,11 +79,9 @@ def history(
             expiry_days=expires_within,
         )
     path = (out / page.FILE).absolute()
-    try:
+    with write_errors(path, remedy="name another --out"):
         out.mkdir(parents=True, exist_ok=True)
         files.write(path, page.render(result), mode=0o644)
-    except OSError as error:
-        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})", remedy="name another --out") from error
     if as_json:
         console.dump({"page": str(path), **json_export.as_json(result)})
         return

@@ -180,13 +180,7 @@ def _provisioner(progress: Progress) -> ClusterProvisioner:
 
 
 def _plain(state: ClusterState) -> dict[str, Any]:
-    return {
-        "name": state.name,
-        "provider": state.provider,
-        "kubeconfig": state.kubeconfig,
-        "context": state.context,
-        "options": state.options,
-    }
+    return {key: getattr(state, key) for key in ("name", "provider", "kubeconfig", "context", "options")}
 
 
 def _processes(folder: str) -> tuple[int, int]:

@@ -15,7 +15,7 @@ import click
 from pytest_k8sha.cli import check_selection, console, options, recorded_run, run
 from pytest_k8sha.cli.pytest_process import quiet_pytest
 from pytest_k8sha.cli.run_outcome import OTHER_ROWS
-from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError
+from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError, write_errors
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
@@ -273,7 +273,7 @@ def _night(records: str, name: str, clusters: list[str], shards: int) -> Night:
 def _prepare(out: Path) -> None:
     """Removes the previous night's copies from the folder. Refuses a folder with other records."""
     marker = out / ".nightly"
-    try:
+    with write_errors(out, remedy="name another --out"):
         out.mkdir(parents=True, exist_ok=True)
         if not marker.exists() and any(out.glob("record*.jsonl")):
             raise UsageError("the folder has records of another run", value=str(out), remedy="name another --out")
@@ -282,8 +282,6 @@ def _prepare(out: Path) -> None:
             path.unlink()
         for path in out.glob("teams/*/index.html"):
             path.unlink()
-    except OSError as error:
-        raise EnvironmentFailure(f"{out} cannot be written ({error.strerror})", remedy="name another --out") from error
 
 
 def _write_reports(outcome: Outcome, folder: Path, *, team_pages: bool) -> None:

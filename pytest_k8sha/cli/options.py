@@ -32,11 +32,8 @@ class Seconds(click.FloatRange):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
         seconds: float = super().convert(value, param, ctx)
-        return (
-            seconds
-            if seconds <= 86400
-            else self.fail(f"{value} is not a number of seconds up to a day (86400).", param, ctx)
-        )
+        problem = f"{value} is not a number of seconds up to a day (86400)."
+        return seconds if seconds <= 86400 else self.fail(problem, param, ctx)
 
 
 def _remember(key: str) -> Callable[[click.Context, click.Parameter, bool], bool]:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
-from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.core.settings import Settings, bundled
 
 if TYPE_CHECKING:
@@ -61,15 +61,10 @@ def default_workers(clusters: int) -> str | None:
 def check_state() -> None:
     """Raises `EnvironmentFailure` if the state folder is not writable."""
     runs = Settings.from_environment().runs
-    try:
+    with write_errors(runs, remedy="free space there, or set K8SHA_STATE to another folder"):
         runs.mkdir(mode=0o700, parents=True, exist_ok=True)
         with tempfile.TemporaryFile(dir=runs) as file:
             file.write(b"0")
-    except OSError as error:
-        raise EnvironmentFailure(
-            f"{runs} cannot be written ({error.strerror})",
-            remedy="free space there, or set K8SHA_STATE to another folder",
-        ) from error
 
 
 def check_workers(workers: str) -> None:
@@ -93,14 +88,10 @@ def prepare_output(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:
 
     folder = Path(os.path.abspath(out))  # noqa: PTH100 - without "..", which pytest keeps in the names of its own files
     refuse_busy(folder / RECORD)
-    try:
+    with write_errors(folder, remedy="name another folder with --out"):
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "pytest.ini").write_text(INI.format(cache=folder / ".cache", quiet=QUIET if quiet else ""))
         archived = _archive(folder / RECORD)
-    except OSError as error:
-        raise EnvironmentFailure(
-            f"{folder} cannot be written ({error.strerror})", remedy="name another folder with --out"
-        ) from error
     return folder, archived
 
 

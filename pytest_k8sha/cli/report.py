@@ -73,9 +73,8 @@ def report(
             raise UsageError(
                 "--team, --namespace, --sarif, --junit and --openreports do not apply to the report of a drill"
             )
-        _drill_report(
-            result, earlier_files, out or current_files[0].parent, controls_file, with_pdf=with_pdf, as_json=as_json
-        )
+        folder = out or current_files[0].parent
+        _drill_report(result, earlier_files, folder, controls_file, with_pdf=with_pdf, as_json=as_json)
         return
     if controls_file:
         raise UsageError("--controls applies to the report of a drill, and the records contain no drill")

@@ -77,18 +77,13 @@ class Repository:
         """
         names = list(dict.fromkeys(map(images.repository, images.named_in(objects))))
         containers = [container for manifest in objects for container in images.containers(manifest.get("spec"))]
-        workload_names = {c.get("name") for c in containers} | {
-            manifest["metadata"]["name"] for manifest in workloads(objects)
-        }
+        workload_names = {c.get("name") for c in containers} | {w["metadata"]["name"] for w in workloads(objects)}
         built: dict[str, Path] = {}
         for folder in self.dockerfiles:
             folder_name = (self.root.resolve() / folder).name.lower()
             matching = [name for name in names if name.rpartition("/")[2] == folder_name]
-            if (
-                not matching
-                and len(names) == len(self.dockerfiles) == 1
-                and names[0].rpartition("/")[2] in workload_names
-            ):
+            is_single = len(names) == len(self.dockerfiles) == 1
+            if not matching and is_single and names[0].rpartition("/")[2] in workload_names:
                 matching = names
             built |= dict.fromkeys(matching, folder)
         return built

@@ -96,35 +96,28 @@ class RunRequest:
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
         model = load([record]) if record.exists() and code != 4 else None
         outcome = Outcome(record, model, self.fail_on, earlier, accepted) if model else None
-        finished = exit_code(code, model, interrupted=interrupted) in {0, 1, NOTHING_EVALUATED, INTERRUPTED}
+        status = exit_code(code, model, interrupted=interrupted)
+        finished = status in {0, 1, NOTHING_EVALUATED, INTERRUPTED}
         if quiet and not finished and code != 4 and not (model and model.missing):
             console.note("pytest did not finish; --verbose shows its output")
         if outcome is None:
             if self.as_json:
-                console.dump(
-                    {"exit_code": exit_code(code, None, interrupted=interrupted), "record": None, "page": None}
-                )
-            return exit_code(code, None, interrupted=interrupted), None
+                console.dump({"exit_code": status, "record": None, "page": None})
+            return status, None
         if code < 0:
             console.note(f"pytest was killed by signal {-code}; `k8sha recover` removes what it left behind")
         if self.sarif or self.junit or self.openreports:
             from pytest_k8sha.reports import exports
 
             exports.write(outcome.model, sarif=self.sarif, junit=self.junit, openreports=self.openreports)
-        final_code = outcome.exit_code(exit_code(code, model, interrupted=interrupted))
+        final_code = outcome.exit_code(status)
         if self.as_json:
             from pytest_k8sha.reports import as_json as data
 
             report = data(outcome.model, outcome.before, outcome.exceptions)
             console.dump({"exit_code": final_code, "record": str(record), "page": str(outcome.page), **report})
         else:
-            notes = (
-                ["the clusters are kept: `k8sha status` lists them, `k8sha down NAME` deletes one"] if self.keep else []
-            )
-            outcome.show(
-                code=final_code,
-                details=self.details,
-                arguments=recorded_run.arguments([record], self.exceptions),
-                notes=notes,
-            )
+            kept = "the clusters are kept: `k8sha status` lists them, `k8sha down NAME` deletes one"
+            arguments = recorded_run.arguments([record], self.exceptions)
+            outcome.show(code=final_code, details=self.details, arguments=arguments, notes=[kept] if self.keep else [])
         return final_code, outcome

@@ -81,8 +81,6 @@ def usage(
     limits = Thresholds(Fraction(str(warn)) / 100, Fraction(str(full)) / 100)
     rows, costs = collect(spec, registry, models, limits, price_list)
     if as_json:
-        from pytest_k8sha.cli import console
-
         console.dump({"quotas": rows, "cost": costs})
     elif as_csv:
         click.echo(written(costs if price_list else rows), nl=False)
@@ -184,20 +182,13 @@ def written(rows: Sequence[dict[str, Any]]) -> str:
 
 
 def _show(rows: Sequence[dict[str, Any]], costs: Sequence[dict[str, Any]]) -> None:
-    console.table(
-        ["cluster", "tenant", "quota", "resource", "used", "hard", "%", "state"],
-        [[r[k] for k in ("cluster", "tenant", "quota", "resource", "used", "hard", "percent", "state")] for r in rows],
-    )
+    columns = ["cluster", "tenant", "quota", "resource", "used", "hard"]
+    console.table([*columns, "%", "state"], [[row[key] for key in (*columns, "percent", "state")] for row in rows])
     if not costs:
         return
-    console.table(
-        ["cluster", "tenant", "item", "amount", "unit", "price", "hours", "cost"],
-        [
-            [r[k] for k in ("cluster", "tenant", "item", "amount", "unit", "price", "hours")]
-            + [f"{r['cost']:.2f} {r['currency']}"]
-            for r in costs
-        ],
-    )
+    columns = ["cluster", "tenant", "item", "amount", "unit", "price", "hours"]
+    cells = [[*(row[key] for key in columns), f"{row['cost']:.2f} {row['currency']}"] for row in costs]
+    console.table([*columns, "cost"], cells)
     totals: dict[tuple[str, str, str], float] = {}
     for row in costs:
         key = (row["cluster"], row["tenant"], row["currency"])

@@ -54,16 +54,15 @@ def verify(
             record, key, tsa_ca=tsa_ca, head=head, length=length, original=original, withheld_texts=texts
         )
         outcome = {"whole": not pack.problems, **asdict(pack)}
-        title = f"{'not verified' if pack.problems else 'verified'}: {record}"
+        subject = str(record)
     elif key or tsa_ca or original or texts:
         remedy = "give the archive from `k8sha evidence pack`, or the folder that it unpacks to"
         raise UsageError("the options are for a signed pack, and this is not one", value=str(record), remedy=remedy)
     else:
         outcome = _verify_record(record, head, length)
-        title = (
-            f"{'verified' if outcome['whole'] else 'not verified'}: {outcome['length']} lines, head {outcome['head']}"
-        )
+        subject = f"{outcome['length']} lines, head {outcome['head']}"
     problems = outcome["problems"]
+    title = f"{'not verified' if problems else 'verified'}: {subject}"
     if as_json:
         console.dump(outcome)
     else:

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.check_selection import select
 from pytest_k8sha.cli.run_request import RunRequest
-from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.whatif.selection import WhatIf
 
 if TYPE_CHECKING:
@@ -84,8 +84,6 @@ def whatif(
     if outcome:
         _write_markdown(outcome, request.out / MARKDOWN)
         if change and not request.as_json:
-            from pytest_k8sha.cli import console
-
             console.say(f"for a pull request: {request.out / MARKDOWN}")
     sys.exit(code)
 
@@ -108,7 +106,5 @@ def _write_markdown(outcome: Outcome, path: Path) -> None:
 
     overview = Overview(outcome.model, outcome.before, outcome.exceptions, arguments_for([outcome.record]))
     block = code_block("\n".join(overview.lines(_MARKDOWN_ROWS)))
-    try:
+    with write_errors(path):
         files.write(path, f"### k8sha whatif\n\n{block}\n", mode=0o644)
-    except OSError as error:
-        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error

@@ -25,7 +25,8 @@ An error says what was wrong, with which value, what is allowed, and the remedy.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from difflib import get_close_matches
 from pathlib import Path
@@ -109,6 +110,15 @@ class EnvironmentFailure(K8shaError):
     """This machine or this cluster cannot do what was asked."""
 
 
+@contextmanager
+def write_errors(path: Path, remedy: str | None = None) -> Iterator[None]:
+    """Turns an ``OSError`` of the block into an `EnvironmentFailure` that names the file or folder."""
+    try:
+        yield
+    except OSError as error:
+        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})", remedy=remedy) from error
+
+
 class ProgramUnavailable(EnvironmentFailure):
     """A binary is in none of the documented locations."""
 
@@ -181,6 +191,21 @@ class ApiError(RequestError):
     def why(self) -> str:
         """The causes that the server reports, such as the blocking PodDisruptionBudget, or else its message."""
         return "; ".join(cause.get("message", "") for cause in self.details.get("causes") or []) or self.message
+
+    @staticmethod
+    def suppress(*statuses: int) -> _SuppressedStatuses:
+        """Like `contextlib.suppress`, for the errors with one of these statuses."""
+        return _SuppressedStatuses(statuses)
+
+
+@dataclass(frozen=True)
+class _SuppressedStatuses:
+    statuses: tuple[int, ...]
+
+    def __enter__(self) -> None: ...
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        return isinstance(error, ApiError) and error.status in self.statuses
 
 
 class TransportError(RequestError):
