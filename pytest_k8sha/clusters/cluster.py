@@ -298,13 +298,10 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         """Returns the CustomResourceDefinition of an object's kind. It may have just been created: by these manifests,
         earlier ones, or another program."""
         kind = manifest["apiVersion"].rpartition("/")[0], manifest["kind"]
-        try:
+        with ApiError.suppress(403):
             definitions = self.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").list()
-        except ApiError as error:
-            if error.status != 403:
-                raise
-            return []
-        return [d for d in definitions if (d["spec"]["group"], d["spec"]["names"]["kind"]) == kind]
+            return [d for d in definitions if (d["spec"]["group"], d["spec"]["names"]["kind"]) == kind]
+        return []
 
     def await_kinds(self, definitions: Iterable[Mapping[str, Any]], timeout: float = 60.0) -> None:
         """Waits until the kinds of these CustomResourceDefinitions are served, which can take a moment. ``timeout`` is

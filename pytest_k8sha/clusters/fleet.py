@@ -34,13 +34,12 @@ class Fleet(Mapping[str, Cluster]):
         """Opens the fleet of a run. Any process of the run may call this."""
         clusters, broken, orders = {}, {}, {}
         for name, data in json.loads(folder.fleet_file.read_text())["clusters"].items():
-            entry = FleetEntry(**data)
-            orders[name] = entry
+            entry = orders[name] = FleetEntry(**data)
             if entry.problem:
                 broken[name] = entry.problem
                 continue
             state = ClusterState.load(Path(entry.place))
-            cluster = Cluster(
+            clusters[name] = Cluster(
                 state,
                 registry.get(state.provider),
                 run=folder.run,
@@ -50,7 +49,6 @@ class Fleet(Mapping[str, Cluster]):
                 ceiling=Impact.parse(entry.ceiling) if entry.ceiling else None,
                 metadata_service=entry.metadata_service,
             )
-            clusters[name] = cluster
         return cls(clusters, broken, orders)
 
     def __getitem__(self, name: str) -> Cluster:

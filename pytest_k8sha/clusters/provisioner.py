@@ -116,17 +116,12 @@ class ClusterProvisioner:
     ) -> ClusterState:
         provider = self.registry.get(order.provider)
         number = journal.intent("cluster", cluster=name, provider=order.provider, place=str(folder))
-        request = Request(
-            name=name,
-            argument=order.argument,
-            options=options,
-            place=folder,
-            journal=journal,
-            progress=lambda text: self.progress(f"{name}: {text}"),
-            owner=owner,
-        )
+
+        def progress(text: str) -> None:
+            self.progress(f"{name}: {text}")
+
         try:
-            state = provider.create(request)
+            state = provider.create(Request(name, order.argument, options, folder, journal, progress, owner))
         except K8shaError as error:
             if not _has_leftovers(error):
                 journal.gone([number])  # a provider cleans up before it raises

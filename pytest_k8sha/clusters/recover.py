@@ -26,6 +26,7 @@ from pytest_k8sha.clusters.sweep import GONE_DEADLINE, Sweep
 from pytest_k8sha.clusters.undo import OutOfClusterUndo, Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.processes import ProcessId, processes_by_path
 from pytest_k8sha.core.safety import journal
@@ -91,7 +92,7 @@ def recover(
 
 def recover_run(folder: Path, registry: Registry, progress: Progress, handlers: Ways) -> Recovered:
     """Like `recover`, but for one run."""
-    return _Recovery(folder, Settings.from_environment(), registry, progress, dry_run=False, ways=handlers).run()
+    return _Recovery(folder, Settings.from_environment(), registry, progress, ways=handlers).run()
 
 
 def sweep(
@@ -108,7 +109,7 @@ def sweep(
     The run calls it after its workers have exited. It stops no cluster and no process. Without ``patient``, namespaces
     on kept clusters terminate later, and the journal must stay until `settle` finds them gone.
     """
-    recovery = _Recovery(folder, settings, registry, progress, dry_run=False, ways=ways, patient=patient)
+    recovery = _Recovery(folder, settings, registry, progress, ways=ways, patient=patient)
     result = recovery.sweep()
     if result.ending:
         (folder / ENDING).touch()
@@ -122,7 +123,7 @@ def settle(settings: Settings, registry: Registry, progress: Progress, *, patien
         marker = folder / ENDING
         if not marker.exists() or is_running(folder):
             continue
-        recovery = _Recovery(folder, settings, registry, progress, dry_run=False, ways=None, patient=patient)
+        recovery = _Recovery(folder, settings, registry, progress, patient=patient)
         result = recovery.sweep()
         if not result.remains and not result.ending:
             shutil.rmtree(folder, ignore_errors=True)
@@ -151,50 +152,42 @@ def _remove_unfinished(folder: Path, registry: Registry, progress: Progress, *, 
     return result
 
 
+@dataclass
 class _Recovery:
     """The clean-up after one run."""
 
-    def __init__(
-        self,
-        folder: Path,
-        settings: Settings,
-        registry: Registry,
-        progress: Progress,
-        *,
-        dry_run: bool,
-        ways: Ways | None,
-        patient: bool = True,
-    ) -> None:
-        self._patient = patient
-        self._ways = {} if ways is None else ways
-        self._folder = folder
-        self._settings = settings
-        self._registry = registry
-        self._progress = progress
-        self._dry_run = dry_run
+    folder: Path
+    settings: Settings
+    registry: Registry
+    progress: Progress
+    ways: Ways | None = None
+    dry_run: bool = False
+    patient: bool = True
+
+    def __post_init__(self) -> None:
         self._replays: list[journal.Replay] = []
-        self._result = Recovered(folder.name.removesuffix(UNFINISHED).lstrip("."))
+        self._result = Recovered(self.folder.name.removesuffix(UNFINISHED).lstrip("."))
 
     def run(self) -> Recovered:
-        if is_running(self._folder):
+        if is_running(self.folder):
             self._result.running = True
             return self._result
-        self._progress(f"run {self._result.run}")
-        paths = sorted(self._folder.glob("journal*.jsonl"))
+        self.progress(f"run {self._result.run}")
+        paths = sorted(self.folder.glob("journal*.jsonl"))
         self._workers(paths)
         # Read the journals only now, because a worker may write until it exits.
         self._replays = [journal.read(path) for path in paths]
         self._try(self._faults)
         self._try(self._objects)
         self._programs()
-        if not self._result.remains and not self._dry_run:
-            shutil.rmtree(self._folder, ignore_errors=True)
-            if self._folder.exists():
-                self._result.remains.append(f"folder {self._folder}: it cannot be removed")
+        if not self._result.remains and not self.dry_run:
+            shutil.rmtree(self.folder, ignore_errors=True)
+            if self.folder.exists():
+                self._result.remains.append(f"folder {self.folder}: it cannot be removed")
         return self._result
 
     def sweep(self) -> Recovered:
-        self._replays = [journal.read(path) for path in sorted(self._folder.glob("journal*.jsonl"))]
+        self._replays = [journal.read(path) for path in sorted(self.folder.glob("journal*.jsonl"))]
         self._faults()
         self._objects()
         return self._result
@@ -208,7 +201,7 @@ class _Recovery:
             if worker is None or worker == this_process or not worker.alive:
                 continue
             name = f"process {worker.pid} ({path.stem.removeprefix('journal-')})"
-            if self._dry_run or worker.wait(WORKER_GRACE) or worker.end(WORKER_GRACE):
+            if self.dry_run or worker.wait(WORKER_GRACE) or worker.end(WORKER_GRACE):
                 self._result.removed.append(name)
             else:
                 self._result.remains.append(f"{name}: it does not exit")
@@ -230,7 +223,7 @@ class _Recovery:
     def _cluster(self, entry: journal.Entry) -> None:
         state = ClusterState.announced(entry.data)
         if state.made:
-            self._do(f"cluster {state.name}", partial(self._registry.get(state.provider).delete, state))
+            self._do(f"cluster {state.name}", partial(self.registry.get(state.provider).delete, state))
 
     def _try(self, step: Callable[[], None]) -> None:
         """Runs a step. If it cannot start (say, only a plugin knows its provider), the other steps continue."""
@@ -240,7 +233,7 @@ class _Recovery:
             self._result.remains.append(str(error))
 
     def _do(self, name: str, action: Callable[[], None]) -> None:
-        if not self._dry_run:
+        if not self.dry_run:
             try:
                 with suppress(ClusterRecreated):  # the faults ended with the old cluster
                     action()
@@ -273,7 +266,7 @@ class _Recovery:
             step()
 
     def _heal(self, state: ClusterState, entries: list[journal.Entry]) -> None:
-        faults = self._registry.get(state.provider).faults(state)
+        faults = self.registry.get(state.provider).faults(state)
         if faults is not None and any("undo" not in entry.data for entry in entries):
             self._do(f"faults on cluster {state.name}", faults.heal)
 
@@ -283,15 +276,11 @@ class _Recovery:
             if "way" not in entry.data:
                 self._do(_named(entry), partial(self._undo, state, entry))
         # Each of these waits for a controller, so they run concurrently.
-        waiting = [
-            pending
-            for pending in entries
-            if "way" in pending.data and not isinstance(self._handler(pending), OutOfClusterUndo)
-        ]
+        waiting = [e for e in entries if "way" in e.data and not isinstance(self._handler(e), OutOfClusterUndo)]
         parallel_map(lambda entry: self._do(_named(entry), partial(self._undo, state, entry)), waiting, workers=8)
 
     def _handler(self, entry: journal.Entry) -> Way | OutOfClusterUndo | None:
-        return self._ways.get(str(way.get("of"))) if (way := entry.data.get("way")) else None
+        return (self.ways or {}).get(str(way.get("of"))) if (way := entry.data.get("way")) else None
 
     def _undo_outside_cluster(self, entry: journal.Entry, undo: OutOfClusterUndo, *, cluster_gone: bool) -> None:
         """Undoes a fault outside of its cluster. With ``cluster_gone`` a failed undo names the folder to delete."""
@@ -302,7 +291,7 @@ class _Recovery:
             except K8shaError as error:
                 if not cluster_gone:
                     raise
-                remedy = f"if the fault ended when its cluster was deleted, delete {self._folder}"
+                remedy = f"if the fault ended when its cluster was deleted, delete {self.folder}"
                 raise EnvironmentFailure(str(error), remedy=remedy) from error
 
         self._do(_named(entry), take)
@@ -321,14 +310,11 @@ class _Recovery:
 
     def _report(self, entry: journal.Entry, message: str | None) -> None:
         if message:
-            self._progress(f"fault on {entry.data.get('on')}: {message}")
+            self.progress(f"fault on {entry.data.get('on')}: {message}")
 
     def _objects(self) -> None:
         """Deletes what the run created on clusters that outlive it."""
-        entries_by_cluster: dict[str, list[journal.Entry]] = {}
-        for entry in self._entries("object"):
-            entries_by_cluster.setdefault(str(entry.data["cluster"]), []).append(entry)
-        for name, entries in entries_by_cluster.items():
+        for name, entries in grouped((str(entry.data["cluster"]), entry) for entry in self._entries("object")).items():
             state = self._state_of(name)
             if state is None:
                 # Contexts are stored in the run's folder, so this is a kept cluster that `k8sha down` deleted.
@@ -338,7 +324,7 @@ class _Recovery:
             elif is_gone := self._is_gone(state, "objects"):
                 self._result.removed.append(f"objects on cluster {name}: the cluster itself is gone")
             elif is_gone is False:
-                self._progress(f"run {self._result.run}: objects on cluster {name}")
+                self.progress(f"run {self._result.run}: objects on cluster {name}")
                 self._sweep(state, entries)
 
     def _sweep(self, state: ClusterState, entries: list[journal.Entry]) -> None:
@@ -352,19 +338,19 @@ class _Recovery:
             return
         cluster.guard.ceiling = Impact.EXERCISE
         try:
-            ending = None if self._patient or not state.made else self._result.ending
-            sweeper = Sweep(cluster, self._result.removed, self._result.remains, dry_run=self._dry_run, ending=ending)
+            ending = None if self.patient or not state.made else self._result.ending
+            sweeper = Sweep(cluster, self._result.removed, self._result.remains, dry_run=self.dry_run, ending=ending)
             sweeper.run(str(entry.data["path"]) for entry in entries)
         except K8shaError as error:
             self._result.remains.append(f"objects on cluster {state.name}: {error}")
 
     def _reach(self, state: ClusterState, entries: list[journal.Entry]) -> Cluster:
         """Returns the cluster if it matches the entries. Raises `ClusterRecreated` and other `K8shaError`."""
-        private = self._folder / "private"
+        private = self.folder / "private"
         private.mkdir(mode=0o700, exist_ok=True)
         label = next((replay.label for replay in self._replays if replay.label), "")
         run = Run(id=self._result.run, owner=label, expires=int(clock.epoch()) + 600)
-        cluster = Cluster(state, self._registry.get(state.provider), run=run, private=private)
+        cluster = Cluster(state, self.registry.get(state.provider), run=run, private=private)
         recorded_uids = {str(entry.data["uid"]) for entry in entries if entry.data.get("uid")}
         uid = cluster.client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"]
         if recorded_uids and uid not in recorded_uids and state.made:
@@ -377,20 +363,20 @@ class _Recovery:
         """Returns whether a cluster is gone, along with the run's leftovers. Returns None if that is unknown: the
         leftovers and their journal then remain."""
         try:
-            return self._registry.get(state.provider).gone(state)
+            return self.registry.get(state.provider).gone(state)
         except K8shaError as error:
             self._result.remains.append(f"{leftovers} on cluster {state.name}: {error}")
             return None
 
     def _state_of(self, name: str) -> ClusterState | None:
-        for folder in (self._folder / "clusters" / name, self._settings.fleets / name):
+        for folder in (self.folder / "clusters" / name, self.settings.fleets / name):
             if (folder / STATE_FILE).exists():
                 return ClusterState.load(folder)
         return None
 
     def _of_run(self, state: ClusterState) -> bool:
         """Returns whether the run created this cluster, so that everything in it is deleted with it."""
-        return state.made and Path(state.place).is_relative_to(self._folder)
+        return state.made and Path(state.place).is_relative_to(self.folder)
 
 
 def _named(entry: journal.Entry) -> str:

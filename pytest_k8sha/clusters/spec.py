@@ -205,7 +205,8 @@ def from_options(options: Iterable[str], registry: Registry, models: Models | No
                 value=text,
                 remedy="e.g. east=local,nodes=3",
             )
-        _check_name(name)
+        if not NAME.fullmatch(name):
+            raise UsageError("a cluster's name must be a lower-case DNS label of at most 32 characters", value=name)
         if name in clusters:
             raise UsageError("two clusters have the same name", value=name, remedy="give each cluster a unique name")
         first, *pairs = rest.split(",")
@@ -228,14 +229,10 @@ def from_options(options: Iterable[str], registry: Registry, models: Models | No
             order = ClusterOrder.model_validate(data)
             order.provider_options(registry)
         except ValidationError as error:
-            allowed = {*ClusterOrder.model_fields, *registry.get(provider).options.model_fields} - {
-                "provider",
-                "argument",
-            }
-            raise UsageError(
-                f"cluster {name}: "
-                + "; ".join(f"{'.'.join(map(str, e['loc']))}: {_message(e, allowed)}" for e in error.errors())
-            ) from error
+            keys = {*ClusterOrder.model_fields, *registry.get(provider).options.model_fields}
+            allowed = keys - {"provider", "argument"}
+            problems = (f"{'.'.join(map(str, e['loc']))}: {_message(e, allowed)}" for e in error.errors())
+            raise UsageError(f"cluster {name}: {'; '.join(problems)}") from error
         clusters[name] = order
     return FleetSpec(clusters=clusters)
 
@@ -346,11 +343,6 @@ def _builds(name: str, text: str) -> dict[str, str]:
         remedy = "e.g. build=shop:dev=."
         raise UsageError(f"cluster {name}: build takes IMAGE=FOLDER", value=incomplete[0], remedy=remedy)
     return {image: folder for image, _, folder in pairs}
-
-
-def _check_name(name: str) -> None:
-    if not NAME.fullmatch(name):
-        raise UsageError("a cluster's name must be a lower-case DNS label of at most 32 characters", value=name)
 
 
 def _message(detail: Any, allowed: Iterable[str]) -> str:

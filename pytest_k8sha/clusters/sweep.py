@@ -87,12 +87,9 @@ class Sweep:
         return not self._items(path)
 
     def _items(self, path: str) -> list[dict[str, Any]]:
-        try:
+        with ApiError.suppress(404):  # the kind itself is gone, with its CustomResourceDefinition
             return list(self._cluster.client.request("GET", path, query=self._query).get("items") or [])
-        except ApiError as error:
-            if error.status == 404:  # the kind itself is gone, with its CustomResourceDefinition
-                return []
-            raise
+        return []
 
     def _collection(self, path: str) -> bool:
         """Deletes the run's objects in one collection, and returns whether there is something to wait for."""
@@ -103,13 +100,12 @@ class Sweep:
         for item in items:
             meta = item["metadata"]
             name, namespace = str(meta["name"]), str(meta.get("namespace", ""))
-            self._removed.append(
-                f"{target.resource} {f'{namespace}/' if namespace else ''}{name} on {self._cluster.name}"
-            )
+            qualified = f"{namespace}/{name}" if namespace else name
+            self._removed.append(f"{target.resource} {qualified} on {self._cluster.name}")
             if self._dry_run or meta.get("deletionTimestamp"):
                 continue
             # The label proves that the run owns the object, and the UID that it was not replaced since.
-            self._cluster.guard.own.add((target.group, target.resource, f"{namespace}/{name}" if namespace else name))
+            self._cluster.guard.own.add((target.group, target.resource, qualified))
             options = {
                 "apiVersion": "v1",
                 "kind": "DeleteOptions",

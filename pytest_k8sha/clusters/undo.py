@@ -33,11 +33,8 @@ class Undo:
 
     def send(self, client: Client) -> None:
         """Sends the request, ignoring 404. Raises `ApiError` and `TransportError`."""
-        try:
+        with ApiError.suppress(404):
             client.request(self.method, self.path, body=self.body, content_type=self.content_type)
-        except ApiError as error:
-            if error.status != 404:
-                raise
 
     @classmethod
     def read(cls, entry: dict[str, Any]) -> list[Undo]:

@@ -50,13 +50,9 @@ def release(client: Requests, group: str, plural: str, obj: Mapping[str, Any]) -
     kind = client.discovery.by_plural(provisioned.group, provisioned.plural) if provisioned else None
     if provisioned is None or kind is None or not name.endswith(obj["metadata"]["uid"]):
         return
-    resource = Resource(client, kind)
-    try:
+    resource, volume = Resource(client, kind), None
+    with ApiError.suppress(403):
         volume = resource.find(name)
-    except ApiError as error:
-        if error.status != 403:
-            raise
-        return
     if volume and volume["spec"].get(provisioned.policy) != "Delete":
         client.guard.own.add((provisioned.group, provisioned.plural, name))
         resource.patch(name, {"spec": {provisioned.policy: "Delete"}})
@@ -66,12 +62,8 @@ def release_all(client: Requests, namespace: str) -> None:
     """Calls `release` for each claim and snapshot in a namespace that is about to be deleted. If this identity cannot
     list them, the run has created none."""
     for group, plural in MADE:
-        kind = client.discovery.by_plural(group, plural)
-        try:
+        kind, objects = client.discovery.by_plural(group, plural), []
+        with ApiError.suppress(403, 404):
             objects = Resource(client, kind).list(namespace) if kind else []
-        except ApiError as error:
-            if error.status not in {403, 404}:
-                raise
-            continue
         for obj in objects:
             release(client, group, plural, obj)

@@ -20,6 +20,7 @@ from yaml import YAMLError
 
 from pytest_k8sha.clusters.kube import protobuf
 from pytest_k8sha.clusters.kube.foreign_requests import read_secrets_again
+from pytest_k8sha.clusters.kube.kubeconfig import single_context
 from pytest_k8sha.core import files, yaml_io
 from pytest_k8sha.core.errors import ImpactRefused, K8shaError
 
@@ -51,15 +52,7 @@ class ApiProxy:
 
     def write_kubeconfig(self, path: Path, name: str) -> None:
         """A kubeconfig (0600) with one context, called ``name``."""
-        config = {
-            "apiVersion": "v1",
-            "kind": "Config",
-            "current-context": name,
-            "clusters": [{"name": name, "cluster": {"server": self.url}}],
-            "users": [{"name": name, "user": {}}],
-            "contexts": [{"name": name, "context": {"cluster": name, "user": name}}],
-        }
-        files.write(path, json.dumps(config, indent=1))
+        files.write(path, json.dumps(single_context(name, {"server": self.url}, {}), indent=1))
 
 
 def _handler(client: Client, prefix: str) -> type[BaseHTTPRequestHandler]:

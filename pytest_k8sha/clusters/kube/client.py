@@ -240,13 +240,8 @@ class Client:
             opened = Stream(configuration, url, headers, capture_all=False, binary=True)  # type: ignore[no-untyped-call]
         except WebSocketBadStatusException as error:
             status = responses.status_object(error.resp_body)
-            raise ApiError(
-                error.status_code,
-                method="GET",
-                path=path,
-                reason=status.get("reason", ""),
-                message=status.get("message", ""),
-            ) from error
+            reason, message = status.get("reason", ""), status.get("message", "")
+            raise ApiError(error.status_code, method="GET", path=path, reason=reason, message=message) from error
         except (WebSocketException, OSError) as error:
             raise _transport(error, "GET", path) from error
         opened.sock.settimeout(timeout)
@@ -278,11 +273,8 @@ class Client:
     def with_token(self, token: str, *, who: str) -> Client:
         """The same server with a bearer token instead of this identity's credentials."""
         self.guard.run.secrets.add(token)
-        return self._derive(
-            lambda: self._anonymous(api_key={"authorization": f"Bearer {token}", "BearerToken": f"Bearer {token}"}),
-            None,
-            who=who,
-        )
+        api_key = {"authorization": f"Bearer {token}", "BearerToken": f"Bearer {token}"}
+        return self._derive(lambda: self._anonymous(api_key=dict(api_key)), None, who=who)
 
     def with_certificate(self, certificate: str, key: str, *, who: str) -> Client:
         """The same server with a client certificate (both PEM). They are kept in the run's private folder."""
@@ -330,13 +322,10 @@ class Client:
 
         Any other error leaves its owner unknown, and is raised: `ApiError`, `TransportError`.
         """
-        try:
+        with ApiError.suppress(403, 404):
             namespace_object: Mapping[str, Any] = self.get(f"/api/v1/namespaces/{namespace}")
-        except ApiError as error:
-            if error.status in {403, 404}:
-                return None
-            raise
-        return namespace_object
+            return namespace_object
+        return None
 
     def _send(
         self,

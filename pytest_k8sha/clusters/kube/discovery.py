@@ -70,10 +70,7 @@ class Kind:
         """The URL path of the collection, of one object, or of its subresource."""
         base = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
         middle = f"/namespaces/{escape(namespace)}" if self.namespaced and namespace else ""
-        name = name and escape(name)
-        return (
-            f"{base}{middle}/{self.plural}" + (f"/{name}" if name else "") + (f"/{subresource}" if subresource else "")
-        )
+        return "/".join(filter(None, [f"{base}{middle}/{self.plural}", name and escape(name), subresource]))
 
 
 class Discovery:

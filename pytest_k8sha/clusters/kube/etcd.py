@@ -184,9 +184,8 @@ class Etcd:
     def values(self, member: int, prefix: str, *, timeout: float = TIMEOUT) -> dict[str, bytes]:
         """The raw values of all keys that begin with ``prefix``, by their keys."""
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
-        response = self.ask(
-            member, "/v3/kv/range", {"key": _b64(prefix.encode()), "range_end": _b64(end.encode())}, timeout=timeout
-        )
+        body = {"key": _b64(prefix.encode()), "range_end": _b64(end.encode())}
+        response = self.ask(member, "/v3/kv/range", body, timeout=timeout)
         return {
             base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", ""))
             for pair in response.get("kvs") or []
@@ -243,12 +242,8 @@ class Etcd:
 
     def disarm(self, member: int, whose: str, alarm: str, *, timeout: float = 10.0) -> None:
         """Disarms an alarm of the member with the id ``whose``."""
-        self.ask(
-            member,
-            "/v3/maintenance/alarm",
-            {"action": "DEACTIVATE", "memberID": str(int(whose, 16)), "alarm": alarm},
-            timeout=timeout,
-        )
+        body = {"action": "DEACTIVATE", "memberID": str(int(whose, 16)), "alarm": alarm}
+        self.ask(member, "/v3/maintenance/alarm", body, timeout=timeout)
 
     def put(self, member: int, key: str, value: bytes, *, timeout: float = TIMEOUT) -> None:
         """Writes one key."""
@@ -277,9 +272,8 @@ class Etcd:
         with self._request(member, path, body or {}, timeout) as answer:
             status, response = answer.status, json.loads(answer.read())
         if status != 200:
-            raise ApiError(
-                status, method="POST", path=path, reason="etcd", message=str(response.get("message", response))
-            )
+            message = str(response.get("message", response))
+            raise ApiError(status, method="POST", path=path, reason="etcd", message=message)
         return dict(response)
 
     @contextmanager
@@ -304,9 +298,8 @@ class Etcd:
             with connection.getresponse() as response:
                 yield response
         except (OSError, http.client.HTTPException, ValueError) as error:
-            raise TransportError(
-                _kind(error), method=method, path=f"{self.urls[member]}{path}", cause=str(error)
-            ) from error
+            url = f"{self.urls[member]}{path}"
+            raise TransportError(_kind(error), method=method, path=url, cause=str(error)) from error
         finally:
             if member not in self._kept:
                 connection.close()

@@ -133,6 +133,18 @@ def load(explicit: str | Path | None = None, context: str | None = None) -> Cont
     return Context(name, config, anonymous=False)
 
 
+def single_context(name: str, cluster: dict[str, Any], user: dict[str, Any], user_name: str = "") -> dict[str, Any]:
+    """Returns a kubeconfig with one context. Its cluster has the same name, and so has its user by default."""
+    return {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": name,
+        "clusters": [{"name": name, "cluster": cluster}],
+        "users": [{"name": user_name or name, "user": user}],
+        "contexts": [{"name": name, "context": {"cluster": name, "user": user_name or name}}],
+    }
+
+
 def _of_pod() -> Context | None:
     """The service account of the pod in which this process runs; None outside of one."""
     host, port = os.environ.get("KUBERNETES_SERVICE_HOST"), os.environ.get("KUBERNETES_SERVICE_PORT")
@@ -142,16 +154,7 @@ def _of_pod() -> Context | None:
     cluster = {"server": f"https://{join_host_port(host, port)}"}
     if authority.is_file():
         cluster["certificate-authority"] = str(authority)
-    names = {"cluster": IN_CLUSTER, "user": IN_CLUSTER}
-    config = {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "current-context": IN_CLUSTER,
-        "contexts": [{"name": IN_CLUSTER, "context": names}],
-        "clusters": [{"name": IN_CLUSTER, "cluster": cluster}],
-        "users": [{"name": IN_CLUSTER, "user": {"tokenFile": str(token)}}],
-    }
-    return Context(IN_CLUSTER, config)
+    return Context(IN_CLUSTER, single_context(IN_CLUSTER, cluster, {"tokenFile": str(token)}))
 
 
 def _read(path: Path) -> dict[str, Any]:

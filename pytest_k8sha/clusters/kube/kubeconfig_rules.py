@@ -18,19 +18,9 @@ _REMOVED = {"azure": "kubelogin", "gcp": "gke-gcloud-auth-plugin"}
 
 
 _INLINE = ("certificate-authority", "client-certificate", "client-key")
-_TEXTS = (
-    "server",
-    "tls-server-name",
-    "proxy-url",
-    "token",
-    "tokenFile",
-    "username",
-    "password",
-    "as",
-    "as-uid",
-    *_INLINE,
-    *(f"{key}-data" for key in _INLINE),
-)
+_CLUSTER_TEXTS = ("server", "tls-server-name", "proxy-url")
+_USER_TEXTS = ("token", "tokenFile", "username", "password", "as", "as-uid")
+_TEXTS = (*_CLUSTER_TEXTS, *_USER_TEXTS, *_INLINE, *(f"{key}-data" for key in _INLINE))
 
 
 def _is_texts(value: Any) -> bool:
@@ -103,31 +93,23 @@ def _of_cluster(context: str, cluster: Mapping[str, Any]) -> Iterator[str]:
         yield f"proxy-url has the scheme {scheme}, but only {', '.join(_PROXIES)} are allowed"
     yield from _twice(cluster, "certificate-authority")
     yield from _unreadable(cluster, "certificate-authority")
-    if cluster.get("insecure-skip-tls-verify") and any(
-        cluster.get(key) for key in ("certificate-authority", "certificate-authority-data")
-    ):
+    has_authority = cluster.get("certificate-authority") or cluster.get("certificate-authority-data")
+    if cluster.get("insecure-skip-tls-verify") and has_authority:
         yield "insecure-skip-tls-verify cannot be combined with a certificate-authority"
 
 
 def _of_user(user: Mapping[str, Any], *, anonymous: bool) -> Iterator[str]:
     if user.get("token") and (user.get("username") or user.get("password")):
         yield "there is more than one authentication method: a token and a password"
-    if user.get("client-certificate") or user.get("client-certificate-data"):
+    has_certificate = user.get("client-certificate") or user.get("client-certificate-data")
+    if has_certificate:
         for key in ("client-certificate", "client-key"):
             yield from _twice(user, key)
             yield from _unreadable(user, key)
         if not (user.get("client-key") or user.get("client-key-data")):
             yield "client-key or client-key-data must be specified with a client certificate"
-    methods = (
-        "token",
-        "tokenFile",
-        "username",
-        "client-certificate",
-        "client-certificate-data",
-        "exec",
-        "auth-provider",
-    )
-    if not anonymous and not any(user.get(method) for method in methods):
+    methods = ("token", "tokenFile", "username", "exec", "auth-provider")
+    if not (anonymous or has_certificate or any(map(user.get, methods))):
         yield "it has no credentials, and kubectl would ask for a Username"
     acting = [key for key in ("as-uid", "as-groups", "as-user-extra") if user.get(key)]
     if acting and not user.get("as"):

@@ -168,10 +168,8 @@ def secret_problems(obj: Manifest) -> Iterator[tuple[tuple[str, ...], str]]:
             continue
         for key, value in (entries or {}).items():
             if not _SECRET_KEY.fullmatch(_PLACEHOLDER.sub("x", str(key))):
-                yield (
-                    (name,),
-                    "a key may only have letters, digits, '-', '_' and '.'; is a space missing after a colon?",
-                )
+                problem = "a key may only have letters, digits, '-', '_' and '.'; is a space missing after a colon?"
+                yield (name,), problem
             elif value is not None and not isinstance(value, str):
                 type_name = {bool: "boolean", dict: "mapping", list: "list"}.get(type(value), "number")
                 yield (name, str(key)), f"a string is expected, not a {type_name}; put the value in quotes"

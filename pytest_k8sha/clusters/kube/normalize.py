@@ -171,9 +171,8 @@ def _bare_object(obj: Mapping[str, Any]) -> bool:
     """Whether nothing was added to a default object. Additions, such as a pull secret, a cloud role or a Pod Security
     level, are not recreated automatically."""
     normalized = normal(obj)
-    return not (set(normalized) - {"apiVersion", "kind", "metadata"}) and not (
-        set(normalized["metadata"]) - {"name", "namespace"}
-    )
+    has_only_metadata = set(normalized) <= {"apiVersion", "kind", "metadata"}
+    return has_only_metadata and set(normalized["metadata"]) <= {"name", "namespace"}
 
 
 def normal(obj: Mapping[str, Any]) -> Object:
@@ -231,11 +230,7 @@ def differences(expected: Any, actual: Any, path: str = "") -> list[str]:
             paths += differences(expected.get(key), actual.get(key), step)
         return paths
     if isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
-        return [
-            line
-            for n, (a, b) in enumerate(zip(expected, actual, strict=True))
-            for line in differences(a, b, f"{path}[{n}]")
-        ]
+        return [line for n, item in enumerate(expected) for line in differences(item, actual[n], f"{path}[{n}]")]
     return [] if expected == actual else [path or "the object"]
 
 
@@ -269,8 +264,7 @@ def _pod(spec: Object) -> None:
 def _drop(meta: Object, key: str, names: tuple[str, ...]) -> None:
     values = meta.get(key) or {}
     prefixes = tuple(name for name in names if name.endswith("/"))
-    kept = {k: v for k, v in values.items() if k not in names and not (prefixes and k.startswith(prefixes))}
-    meta[key] = kept
+    meta[key] = {k: v for k, v in values.items() if k not in names and not (prefixes and k.startswith(prefixes))}
 
 
 def without_empty_values(value: Any) -> Any:
@@ -300,10 +294,6 @@ def made_since(obj: Mapping[str, Any], began: float) -> bool:
 def changed(obj: Mapping[str, Any]) -> float:
     """Returns when a user last changed the compared fields of a live object, in seconds since the epoch, according to
     its managedFields; 0 if unknown."""
-    meta = obj.get("metadata") or {}
-    times = [
-        entry["time"]
-        for entry in meta.get("managedFields") or []
-        if entry.get("time") and entry.get("subresource") != "status"
-    ]
+    entries = (obj.get("metadata") or {}).get("managedFields") or []
+    times = [entry["time"] for entry in entries if entry.get("time") and entry.get("subresource") != "status"]
     return max(map(seconds_of, times), default=0.0)

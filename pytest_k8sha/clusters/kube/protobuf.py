@@ -108,10 +108,11 @@ def _number(data: bytes, position: int) -> tuple[int, int]:
 
 
 def _field(number: int, content: bytes) -> bytes:
-    return _varint(number << 3 | _BYTES) + _varint(len(content)) + content
+    return varint(number << 3 | _BYTES) + varint(len(content)) + content
 
 
-def _varint(value: int) -> bytes:
+def varint(value: int) -> bytes:
+    """A number as protobuf writes it: seven bits a byte, the lowest first, the highest bit set in all but the last."""
     encoded = bytearray()
     while value > 127:
         encoded.append(value & 127 | 128)

@@ -18,6 +18,7 @@ Object = dict[str, Any]
 
 FIELD_MANAGER = "pytest-k8sha"
 PAGE = 500
+_STRICT = {"fieldValidation": "Strict", "fieldManager": FIELD_MANAGER}
 
 
 def _storage_key(item: Object) -> str:
@@ -40,12 +41,9 @@ class Resource:
 
     def find(self, name: str, namespace: str = "") -> Object | None:
         """The object, or None when there is none."""
-        try:
+        with ApiError.suppress(404):
             return self.get(name, namespace)
-        except ApiError as error:
-            if error.status == 404:
-                return None
-            raise
+        return None
 
     def list(
         self,
@@ -80,7 +78,7 @@ class Resource:
 
     def create(self, body: Mapping[str, Any], namespace: str = "", *, dry_run: bool = False) -> Object:
         where = namespace or (body.get("metadata") or {}).get("namespace", "")
-        query = {"fieldValidation": "Strict", "fieldManager": FIELD_MANAGER, "dryRun": "All" if dry_run else None}
+        query = {**_STRICT, "dryRun": "All" if dry_run else None}
         full = {"apiVersion": self.kind.api_version, "kind": self.kind.kind, **body}
         return self._typed(self.client.request("POST", self.kind.path(where), query=query, body=full))
 
@@ -94,12 +92,7 @@ class Resource:
         """
         ref = ObjectRef.of(dict(body))
         where = namespace or ref.namespace
-        query = {
-            "fieldValidation": "Strict",
-            "fieldManager": FIELD_MANAGER,
-            "force": force,
-            "dryRun": "All" if dry_run else None,
-        }
+        query = {**_STRICT, "force": force, "dryRun": "All" if dry_run else None}
         full: Object = {"apiVersion": self.kind.api_version, "kind": self.kind.kind, **body}
         existing = self.find(ref.name, where)
         run = self.client.guard.run

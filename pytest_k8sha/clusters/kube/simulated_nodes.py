@@ -37,12 +37,7 @@ def require_real_node(client: Requests, pod: Mapping[str, Any]) -> None:
     name = (pod.get("spec") or {}).get("nodeName")
     if not name:
         return
-    try:
-        node = client.get(f"/api/v1/nodes/{name}")
-    except ApiError as error:
-        if error.status in {403, 404}:
-            return
-        raise
-    if is_simulated(node):
-        problem = f"pod {pod['metadata']['name']} is on the simulated node {name}, where no container runs"
-        raise NodesSimulated(problem, remedy=REMEDY)
+    with ApiError.suppress(403, 404):
+        if is_simulated(client.get(f"/api/v1/nodes/{name}")):
+            problem = f"pod {pod['metadata']['name']} is on the simulated node {name}, where no container runs"
+            raise NodesSimulated(problem, remedy=REMEDY)

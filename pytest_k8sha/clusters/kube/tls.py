@@ -70,12 +70,8 @@ def pooled(options: dict[str, Any]) -> None:
         client_certificate = tuple(options.get(name) for name in _OWN)
         checks = (options.get("cert_reqs"), options.get("assert_hostname"))
         try:
-            context = _context(
-                trusted,
-                client_certificate,
-                checks,
-                tuple(_written(path) for path in (trusted[0], *client_certificate[:2])),
-            )
+            modified = tuple(_written(path) for path in (trusted[0], *client_certificate[:2]))
+            context = _context(trusted, client_certificate, checks, modified)
         except OSError:
             return
         for name in (*_TRUSTED, *_OWN):

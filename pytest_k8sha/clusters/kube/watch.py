@@ -71,13 +71,8 @@ def watch(
                     if item.get("code") == 410:
                         version = None
                         break
-                    raise ApiError(
-                        item.get("code", 500),
-                        method="WATCH",
-                        path=path,
-                        reason=item.get("reason", ""),
-                        message=item.get("message", ""),
-                    )
+                    reason, message = item.get("reason", ""), item.get("message", "")
+                    raise ApiError(item.get("code", 500), method="WATCH", path=path, reason=reason, message=message)
                 version = item["metadata"]["resourceVersion"]
                 if kind != "BOOKMARK":
                     yield Event(kind, item)

@@ -90,11 +90,9 @@ def _kubeconfig_files(kubeconfig: Path, namespace: str, folder: Path) -> str:
 
 def _has(line: Sequence[str], options: Sequence[str]) -> bool:
     """Whether one of the options is given: ``-n NAME``, ``-nNAME``, ``--namespace NAME``, ``--namespace=NAME``."""
-    for argument in line[: line.index("--")] if "--" in line else line:
-        name = argument.partition("=")[0] if argument.startswith("--") else argument[:2]
-        if name in options:
-            return True
-    return False
+    arguments = line[: line.index("--")] if "--" in line else line
+    names = (argument.partition("=")[0] if argument.startswith("--") else argument[:2] for argument in arguments)
+    return any(name in options for name in names)
 
 
 def _is_namespaced(client: Client, line: Sequence[str]) -> bool:

@@ -94,17 +94,15 @@ def _conditional(name: str, status: str) -> Goal:
         if not current:
             types = [str(c.get("type")) for c in (obj.get("status") or {}).get("conditions") or []]
             return False, f"it has no condition {name} (its conditions: {', '.join(types) or 'none'})"
-        state = (
-            f"{current['type']}={current.get('status')} {current.get('reason') or ''} {current.get('message') or ''}"
-        )
+        explanation = f"{current.get('reason') or ''} {current.get('message') or ''}"
+        state = f"{current['type']}={current.get('status')} {explanation}"
         if is_outdated(obj, current):
             return False, f"{state.strip()} (of an earlier generation)"
         return str(current.get("status")).lower() == status.lower(), " ".join(state.split())
 
     fails = status.lower() != "true" or name.lower() in {"failed", "failuretarget"}
-    return Goal(
-        f"has {name}={status}", judge, starting=not fails, ready=not fails and name.lower() in {"ready", "available"}
-    )
+    ready = not fails and name.lower() in {"ready", "available"}
+    return Goal(f"has {name}={status}", judge, starting=not fails, ready=ready)
 
 
 def is_outdated(obj: Object, current: Any = None) -> bool:
@@ -146,33 +144,22 @@ def readiness(obj: Object) -> Judgement:
         return False, "its controller has not seen the change yet"
     expected = spec["replicas"] if isinstance(spec.get("replicas"), int) else 1
     group = group_of(obj)
+    is_observed, available = "observedGeneration" in status, status.get("availableReplicas") or 0
     # Custom resources reuse these names. Only those with a pod template also keep the status fields.
     match obj["kind"] if group in {"", "apps", "batch", "apiextensions.k8s.io"} or "template" in spec else "":
         case "Deployment":
-            counts = {name: status.get(f"{name}Replicas") or 0 for name in ("updated", "available")}
-            total = status.get("replicas") or 0
-            state = (
-                f"{counts['updated']} of {expected} replicas updated, {counts['available']} available, {total} in all"
-            )
-            return (
-                "observedGeneration" in status and counts["updated"] == counts["available"] == total == expected,
-                state,
-            )
+            updated, total = status.get("updatedReplicas") or 0, status.get("replicas") or 0
+            state = f"{updated} of {expected} replicas updated, {available} available, {total} in all"
+            return is_observed and updated == available == total == expected, state
         case "StatefulSet":
             return _stateful_set(spec, status, expected)
         case "ReplicaSet" | "ReplicationController":
-            available = status.get("availableReplicas") or 0
-            return (
-                "observedGeneration" in status and available == expected,
-                f"{available} of {expected} replicas available",
-            )
+            return is_observed and available == expected, f"{available} of {expected} replicas available"
         case "DaemonSet":
             desired = status.get("desiredNumberScheduled") or 0
-            counts = {name: status.get(name) or 0 for name in ("updatedNumberScheduled", "numberAvailable")}
-            state = (
-                f"{counts['numberAvailable']} of {desired} nodes have it, {counts['updatedNumberScheduled']} updated"
-            )
-            return "observedGeneration" in status and set(counts.values()) <= {desired}, state
+            updated, available = status.get("updatedNumberScheduled") or 0, status.get("numberAvailable") or 0
+            state = f"{available} of {desired} nodes have it, {updated} updated"
+            return is_observed and updated == available == desired, state
         case "Pod":
             phase = status.get("phase", "unknown")
             return phase == "Succeeded" or is_ready(obj), f"its phase is {phase}"
@@ -209,7 +196,6 @@ def _stateful_set(spec: Object, status: Object, expected: int) -> Judgement:
         complete = status.get("currentRevision") == status.get("updateRevision")
     state = f"{ready} of {expected} replicas ready"
     if not complete:
-        state += ", the update is not complete" + (
-            ": OnDelete updates a pod only when it is deleted" if on_delete else ""
-        )
+        state += ", the update is not complete"
+        state += ": OnDelete updates a pod only when it is deleted" if on_delete else ""
     return "observedGeneration" in status and ready == expected and complete, state

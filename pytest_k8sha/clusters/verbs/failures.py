@@ -111,9 +111,8 @@ def _of_container(
         return Failure(subject, reason, message, remedy, container=status["name"])
     if ended.get("exitCode") and pod["spec"].get("restartPolicy") == "Never":
         permanent_after = NEVER if owners else 0.0  # its controller may create a replacement
-        return Failure(
-            subject, ended.get("reason", "Error"), _end_of(ended), "the log has the cause", permanent_after, **where
-        )
+        remedy = "the log has the cause"
+        return Failure(subject, ended.get("reason", "Error"), _end_of(ended), remedy, permanent_after, **where)
     return None
 
 
@@ -181,13 +180,8 @@ def _unschedulable(
     )
     pods_terminating = any(other["metadata"].get("deletionTimestamp") for other in neighbours)
     remedy = "compare the pod's requests, nodeSelector, affinity and tolerations with the nodes, or add nodes"
-    return Failure(
-        _name(pod),
-        scheduled.get("reason", "Unschedulable"),
-        message,
-        remedy,
-        NEVER if transient or pods_terminating else SOON,
-    )
+    permanent_after = NEVER if transient or pods_terminating else SOON
+    return Failure(_name(pod), scheduled.get("reason", "Unschedulable"), message, remedy, permanent_after)
 
 
 def _frees_quota(owner: Object) -> bool:

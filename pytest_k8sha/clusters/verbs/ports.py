@@ -21,9 +21,7 @@ def endpoint(client: Client, obj: Object, port: int | str) -> tuple[Object, int]
 
     Raises `UsageError` for an undeclared port, and `Inconclusive` while no pod is running.
     """
-    target: int | str = port
-    if obj["kind"] == "Service":
-        target = _target(obj, port)
+    target = _target(obj, port) if obj["kind"] == "Service" else port
     pods = [pod for pod in pods_of(client, obj) if is_running(pod)]
     if not pods:
         raise Inconclusive(f"{obj['kind']} {obj['metadata']['name']} has no running pod")

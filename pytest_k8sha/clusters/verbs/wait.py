@@ -143,9 +143,8 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
         if ended.get("status") == "True":
             return [_of_job(client, obj, ended)], pods_of(client, obj)
     spec = obj.get("spec") or {}
-    if obj["kind"] != "Pod" and not (
-        isinstance(spec.get("selector"), dict) and spec["selector"] and ("template" in spec or obj["kind"] == "Service")
-    ):
+    has_selector = isinstance(spec.get("selector"), dict) and spec["selector"]
+    if obj["kind"] != "Pod" and not (has_selector and ("template" in spec or obj["kind"] == "Service")):
         return [], []
     namespace = obj["metadata"]["namespace"]
     try:
@@ -165,14 +164,7 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
 def _of_job(client: Client, job: Object, ended: Any) -> Failure:
     """Describes a failed Job. The log of its last pod has the cause."""
     pods = pods_of(client, job)
-    pod = pods[0] if pods else None
-    container = pod["spec"]["containers"][0]["name"] if pod else ""
-    return failures.Failure(
-        f"Job {job['metadata']['name']}",
-        str(ended.get("reason", "Failed")),
-        str(ended.get("message", "")),
-        "the log has the cause",
-        0.0,
-        pod["metadata"]["name"] if pod else "",
-        container,
-    )
+    pod, container = (pods[0]["metadata"]["name"], pods[0]["spec"]["containers"][0]["name"]) if pods else ("", "")
+    subject, remedy = f"Job {job['metadata']['name']}", "the log has the cause"
+    reason, message = str(ended.get("reason", "Failed")), str(ended.get("message", ""))
+    return failures.Failure(subject, reason, message, remedy, 0.0, pod, container)

@@ -85,7 +85,8 @@ class Builder:
                 packages = [modules.get(name, f"go.etcd.io/etcd/{name}/v3") for name in family.programs]
                 return self._etcd(family.version), packages, ""
             case "kwok":
-                return self._published(f"{_KWOK}@v{family.version}"), [f"{_KWOK}/cmd/kwok"], ""
+                published = self._module(f"{_KWOK}@v{family.version}")["Dir"]  # nothing is written there
+                return Path(published), [f"{_KWOK}/cmd/kwok"], ""
             case _:
                 raise ProgramUnavailable("this program cannot be built from source", value=family.name)
 
@@ -132,10 +133,6 @@ class Builder:
                 self._run(module, ["get", *modules], _FETCH_TIMEOUT)
         return module
 
-    def _published(self, module: str) -> Path:
-        """The folder of a module as it was published; nothing is written there."""
-        return Path(self._module(module)["Dir"])
-
     @contextlib.contextmanager
     def _creating(self, module: Path) -> Iterator[bool]:
         """Yields whether the block must create the module in its folder, which is then empty. Holds a lock
@@ -156,9 +153,8 @@ class Builder:
     def _module(self, module: str) -> Mapping[str, str]:
         """The output of `go mod download` for a module at a version."""
         self._folder.mkdir(parents=True, exist_ok=True)
-        answer: Mapping[str, str] = json.loads(
-            self._run(self._folder, ["mod", "download", "-json", module], _FETCH_TIMEOUT)
-        )
+        output = self._run(self._folder, ["mod", "download", "-json", module], _FETCH_TIMEOUT)
+        answer: Mapping[str, str] = json.loads(output)
         return answer
 
     def _run(self, module: Path, arguments: list[str], timeout: float) -> str:

@@ -17,13 +17,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.layout import Layout, Member
     from pytest_k8sha.clusters.providers.local.options import LocalOptions
 
-ETCD, APISERVER, CONTROLLER_MANAGER, SCHEDULER, KWOK = (
-    "etcd",
-    "kube-apiserver",
-    "kube-controller-manager",
-    "kube-scheduler",
-    "kwok",
-)
+ETCD, KWOK = "etcd", "kwok"
+APISERVER, CONTROLLER_MANAGER, SCHEDULER = "kube-apiserver", "kube-controller-manager", "kube-scheduler"
 ETCDCTL, ETCDUTL = "etcdctl", "etcdutl"
 """Not started with a cluster; looked up when a snapshot is taken or restored."""
 KUBECTL = "kubectl"
@@ -98,15 +93,11 @@ class _Writer:
     def etcd(self, member: Member) -> Command:
         peers = ",".join(f"member-{m.index}={m.peer_url}" for m in self._layout.members)
         client = f"https://127.0.0.1:{member.etcd_client}"
-        tls = {
-            f"{prefix}{key}": value
-            for prefix in ("", "peer-")
-            for key, value in {
-                "cert-file": self._pki / f"etcd-{member.index}.crt",
-                "key-file": self._pki / f"etcd-{member.index}.key",
-                "trusted-ca-file": self._pki / "etcd-ca.crt",
-                "client-cert-auth": True,
-            }.items()
+        client_tls = {
+            "cert-file": self._pki / f"etcd-{member.index}.crt",
+            "key-file": self._pki / f"etcd-{member.index}.key",
+            "trusted-ca-file": self._pki / "etcd-ca.crt",
+            "client-cert-auth": True,
         }
         flags: dict[str, object] = {
             "name": f"member-{member.index}",
@@ -120,7 +111,8 @@ class _Writer:
             "initial-cluster-token": self._layout.name,
             "log-level": "warn",
             "snapshot-count": 10000,
-            **tls,
+            **client_tls,
+            **{f"peer-{key}": value for key, value in client_tls.items()},
         }
         if not self._options.durable:
             flags["unsafe-no-fsync"] = True
@@ -179,8 +171,7 @@ class _Writer:
             flags["audit-policy-file"] = self._config("audit-policy.json", policy)
         flags |= _further(options.apiserver_args)
         # The identity of an API server, and with it the name of its lease, is a hash of its host's name.
-        hostname = f"{self._layout.name}-{member.index}"
-        return self._command(APISERVER, member.index, flags, hostname=hostname)
+        return self._command(APISERVER, member.index, flags, hostname=self._layout.hostname(member))
 
     def _encryption(self) -> dict[str, Any]:
         """Returns the configuration that encrypts Secrets at rest. The key is per cluster, and is deleted with it."""
@@ -230,8 +221,7 @@ class _Writer:
             **_further(options.controller_manager_args),
         }
         # A leader's identity begins with its host's name; `LocalFaults.member_of` reads it.
-        hostname = self._layout.hostname(member)
-        return self._command(CONTROLLER_MANAGER, member.index, flags, hostname=hostname)
+        return self._command(CONTROLLER_MANAGER, member.index, flags, hostname=self._layout.hostname(member))
 
     def scheduler(self, member: Member) -> Command:
         kubeconfig = self._kubeconfig("scheduler", f"https://127.0.0.1:{member.api}", f"-{member.index}")
@@ -247,8 +237,7 @@ class _Writer:
             "feature-gates": ",".join(self._options.feature_gates) or None,
             **_further(self._options.scheduler_args),
         }
-        hostname = self._layout.hostname(member)
-        return self._command(SCHEDULER, member.index, flags, hostname=hostname)
+        return self._command(SCHEDULER, member.index, flags, hostname=self._layout.hostname(member))
 
     def _component(self, kubeconfig: Path, port: int) -> dict[str, object]:
         """The serving and delegation flags that the controller manager and the scheduler share."""

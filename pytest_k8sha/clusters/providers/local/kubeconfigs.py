@@ -7,6 +7,8 @@ import json
 import os
 from pathlib import Path
 
+from pytest_k8sha.clusters.kube.kubeconfig import single_context
+
 CLIENTS: dict[str, tuple[str, tuple[str, ...]]] = {
     "admin": ("kubernetes-admin", ("system:masters",)),
     "controller-manager": ("system:kube-controller-manager", ()),
@@ -22,28 +24,11 @@ def write(path: Path, *, name: str, server: str, pki: Path, client: str) -> None
 
     The certificates are embedded, so the file can be copied; it is readable by this user only.
     """
-    user = f"{name}-{client}"
-    content = {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "current-context": name,
-        "clusters": [
-            {"name": name, "cluster": {"server": server, "certificate-authority-data": _data(pki / "ca.crt")}}
-        ],
-        "users": [
-            {
-                "name": user,
-                "user": {
-                    "client-certificate-data": _data(pki / f"{client}.crt"),
-                    "client-key-data": _data(pki / f"{client}.key"),
-                },
-            }
-        ],
-        "contexts": [{"name": name, "context": {"cluster": name, "user": user}}],
-    }
+    cluster = {"server": server, "certificate-authority-data": _data(pki / "ca.crt")}
+    user = {"client-certificate-data": _data(pki / f"{client}.crt"), "client-key-data": _data(pki / f"{client}.key")}
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(fd, "w") as file:
-        json.dump(content, file, indent=1)
+        json.dump(single_context(name, cluster, user, f"{name}-{client}"), file, indent=1)
 
 
 def _data(path: Path) -> str:

@@ -146,9 +146,8 @@ class Links:
         head = await reader.readuntil(b"\r\n\r\n")
         method, _, rest = head.decode("latin-1").partition(" ")
         host, _, port = rest.partition(" ")[0].rpartition(":")
-        peer = next(
-            (n for n, e in enumerate(self._ends) if n != index and (e.address, str(e.peer)) == (host, port)), None
-        )
+        peers = (n for n, e in enumerate(self._ends) if n != index and (e.address, str(e.peer)) == (host, port))
+        peer = next(peers, None)
         if method != "CONNECT" or peer is None or len(head) > _LONGEST_HEAD:
             writer.write(_FORBIDDEN)
             await writer.drain()

@@ -72,11 +72,8 @@ class Nodes:
 
         def resume() -> bool:
             for name in silenced():
-                try:
+                with ApiError.suppress(404):  # it was deleted meanwhile
                     self.heartbeat(name, on=True)
-                except ApiError as error:
-                    if error.status != 404:  # it was deleted meanwhile
-                        raise
             return True
 
         wait.eventually(resume, what="the nodes' heartbeats resume", timeout=_HEAL_TIMEOUT)

@@ -62,8 +62,9 @@ def reserve(folder: Path, count: int, *, first: int = 0) -> Hold:
     sweep(folder)
     hold = Hold(folder, {})
     try:
-        if first:
-            _take_wanted(hold, first)
+        if first and not _take(hold, first):
+            remedy = "stop the process that uses it, or omit the option `port`"
+            raise EnvironmentFailure("the port is taken", value=first, remedy=remedy)
         for port in _candidates(folder):
             if len(hold.files) >= count:
                 return hold
@@ -89,13 +90,6 @@ def _candidates(folder: Path) -> list[int]:
     random.shuffle(near)
     random.shuffle(far)
     return near + far
-
-
-def _take_wanted(hold: Hold, port: int) -> None:
-    if not _take(hold, port):
-        raise EnvironmentFailure(
-            "the port is taken", value=port, remedy="stop the process that uses it, or omit the option `port`"
-        )
 
 
 def _take(hold: Hold, port: int) -> bool:

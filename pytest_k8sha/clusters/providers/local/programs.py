@@ -125,18 +125,11 @@ class Finder:
         """Returns a matching set of a family's installed binaries: those in a folder that the user names and others of
         their version; else the newest version that is complete."""
         candidates = {name: self._candidates(name, family) for name in family.programs}
-        preferred = [
-            installation.version
-            for installations in candidates.values()
-            for installation in installations
-            if installation.named
-        ]
+        preferred = [copy.version for copies in candidates.values() for copy in copies if copy.named]
         if preferred:
             version = preferred[0]
         else:
-            versions = (
-                {p.version for p in installations if family.takes(p.version)} for installations in candidates.values()
-            )
+            versions = ({p.version for p in copies if family.takes(p.version)} for copies in candidates.values())
             version = max(set.intersection(*versions), key=parts, default="")
         programs = {}
         for name, installations in candidates.items():
@@ -169,10 +162,8 @@ class Finder:
         return candidates
 
     def _search_paths(self, name: str, family: Family) -> Iterator[tuple[Path, str, bool]]:
-        for variable, folder in (
-            ("K8SHA_BIN_DIR", self.settings.bin_dir),
-            ("KUBEBUILDER_ASSETS", self.settings.kubebuilder_assets),
-        ):
+        folders = {"K8SHA_BIN_DIR": self.settings.bin_dir, "KUBEBUILDER_ASSETS": self.settings.kubebuilder_assets}
+        for variable, folder in folders.items():
             if folder is None:
                 continue
             if not folder.is_dir():
@@ -226,11 +217,8 @@ class Finder:
     def _explain_version(self, server: InstalledProgram) -> None:
         """Says why a cluster has another Kubernetes version than the newest that is supported."""
         if server.version != self.kubernetes:
-            why = (
-                f"{server.source} has this one"
-                if server.named
-                else "this is the newest one available without a long build"
-            )
+            newest = "this is the newest one available without a long build"
+            why = f"{server.source} has this one" if server.named else newest
             self.progress(f"Kubernetes {server.version}: no version was requested, and {why}")
 
 

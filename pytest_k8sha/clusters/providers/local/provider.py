@@ -84,11 +84,8 @@ class LocalProvider:
         programs: Mapping[str, InstalledProgram],
         deadline: clock.Deadline,
     ) -> ClusterState:
-        hold = ports.reserve(
-            self._settings.state / "ports",
-            layout.ports_needed(options.members, links=options.links),
-            first=options.port,
-        )
+        port_count = layout.ports_needed(options.members, links=options.links)
+        hold = ports.reserve(self._settings.state / "ports", port_count, first=options.port)
         started: processes.Program | None = None
         try:
             plan = self._write(request, options, programs, hold)
@@ -171,9 +168,8 @@ class LocalProvider:
                 "the supervisor proxies the traffic between members, and can drop or delay it"
             )
         if options.nodes:
-            capabilities["nodes:simulated"] = (
-                f"KWOK, {options.nodes} nodes in {min(options.zones, options.nodes)} zones"
-            )
+            zones = min(options.zones, options.nodes)
+            capabilities["nodes:simulated"] = f"KWOK, {options.nodes} nodes in {zones} zones"
             capabilities["faults:heartbeat"] = "a node label stops the heartbeats that KWOK sends"
         capabilities["etcd:reachable"] = f"its {options.members} members listen on 127.0.0.1"
         if any(argument.startswith("quota-backend-bytes=") for argument in options.etcd_args):
@@ -337,8 +333,7 @@ class LocalProvider:
     def _nodes(folder: Path) -> Nodes:
         from pytest_k8sha.clusters.providers.local.nodes import Nodes, connect
 
-        private = folder / "config"
-        return Nodes(connect(folder / "kubeconfig", private))
+        return Nodes(connect(folder / "kubeconfig", folder / "config"))
 
 
 def _ends(member: Member) -> dict[str, Any]:

@@ -21,6 +21,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.protobuf import varint
 from pytest_k8sha.core import clock, files, wait
 from pytest_k8sha.core.errors import K8shaError
 
@@ -110,18 +111,9 @@ class Renewal:
         self._uids: dict[bytes, bytes] = {}
         now = clock.wall()
         self._date = now.strftime("%Y-%m-%dT%H:%M:%SZ").encode()
-        self._seconds = _varint(int(now.timestamp()))
+        self._seconds = varint(int(now.timestamp()))
 
     def __call__(self, value: bytes) -> bytes:
         value = _UID.sub(lambda match: self._uids.setdefault(match[0], str(uuid.uuid4()).encode()), value)
         # Each is as long as what it replaces: protobuf counts bytes.
         return _DATE.sub(self._date, _TIME.sub(lambda _: self._seconds, value))
-
-
-def _varint(number: int) -> bytes:
-    """A number as protobuf writes it: seven bits a byte, the lowest first, the highest bit set in all but the last."""
-    parts = []
-    while number > 0x7F:
-        parts.append(number & 0x7F | 0x80)
-        number >>= 7
-    return bytes([*parts, number])

@@ -138,9 +138,8 @@ class Supervisor:
     def _begin_others(self) -> None:
         """Starts the API clients once, for the first member that is ready. The controllers of the other members are
         standbys, and start with the command ``heal``."""
-        first = next(
-            (index for index, port in enumerate(self._members) if self._knows_roles(self._readiness[port])), None
-        )
+        ready = (index for index, port in enumerate(self._members) if self._knows_roles(self._readiness[port]))
+        first = next(ready, None)
         if first is None:
             return
         if "roles" not in self._timings:
@@ -158,11 +157,7 @@ class Supervisor:
         """
         port = self._plan["controllers"][member]
         self._begin(_CONTROLLERS, member=member)
-        (child,) = (
-            candidate
-            for candidate in self._children
-            if (candidate.component, candidate.member) == (_CONTROLLERS, member)
-        )
+        child = self._find({"component": _CONTROLLERS, "member": member})
         while self._starts(member) and not await self._prober.listens(port):
             await asyncio.sleep(0.005)
         if self._starts(member):

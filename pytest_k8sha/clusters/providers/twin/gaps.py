@@ -33,21 +33,18 @@ def gaps(snapshot: ClusterSnapshot, version: str = "") -> list[str]:
     webhooks = (w for kind in ("mutating", "validating") for w in snapshot[f"{kind}webhookconfigurations.{_ADMISSION}"])
     schedulers = {value_at(pod, "spec.schedulerName") for pod in snapshot["pods"]} - {None, "", "default-scheduler"}
     names = (name_of(obj) for resource in ("deployments.apps", "configmaps", DEFINITIONS) for obj in snapshot[resource])
+    mutating_policies = _names(snapshot, f"mutatingadmissionpolicies.{_ADMISSION}")
+    converted = {name_of(d) for d in snapshot[DEFINITIONS] if HAD_WEBHOOK in annotations_of(d)}
+    storage_classes = _names(snapshot, "storageclasses.storage.k8s.io")
     subjects = {
         "Operators do not run in the copy": {o["kind"] for o in owners if o and group_of(o) not in BUILT_IN_GROUPS},
         "Admission webhooks are not called": {name_of(w) for w in webhooks if w.get("webhooks")},
-        "Mutating admission policies may give other results": _names(
-            snapshot, f"mutatingadmissionpolicies.{_ADMISSION}"
-        ),
-        "Conversion webhooks are not called": {
-            name_of(d) for d in snapshot[DEFINITIONS] if HAD_WEBHOOK in annotations_of(d)
-        },
+        "Mutating admission policies may give other results": mutating_policies,
+        "Conversion webhooks are not called": converted,
         "Other schedulers do not run in the copy": schedulers,
         "Node autoscalers add no nodes to the copy": {m[0] for m in map(_NODE_AUTOSCALER.search, names) if m},
         "HorizontalPodAutoscalers do not scale the copy": _names(snapshot, "horizontalpodautoscalers.autoscaling"),
-        "No volumes are provisioned or attached for the storage classes": _names(
-            snapshot, "storageclasses.storage.k8s.io"
-        ),
+        "No volumes are provisioned or attached for the storage classes": storage_classes,
     }
     sentences = [
         *snapshot.notes,

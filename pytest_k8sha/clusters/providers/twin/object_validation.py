@@ -50,12 +50,9 @@ _TYPE_NAMES = {str: "a string", int: "an integer", dict: "a mapping", list: "a l
 
 def validate(resource: str, obj: Any) -> None:
     """Raises `ValueError`."""
-    for shape in (
-        {**_TYPE, "metadata": _METADATA},
-        _BUILT_IN if is_built_in(resource) else {},
-        _SHAPES.get(resource, {}),
-    ):
-        _check(obj, shape, resource)
+    _check(obj, {**_TYPE, "metadata": _METADATA}, resource)
+    _check(obj, _BUILT_IN if is_built_in(resource) else {}, resource)
+    _check(obj, _SHAPES.get(resource, {}), resource)
     group, kind = resource.partition(".")[2], obj["kind"].lower()
     if group_of(obj) != group or (group in BUILT_IN_GROUPS and not (kind and resource.startswith(kind[:-1]))):
         raise ValueError(f"an object of {resource} is expected")

@@ -34,10 +34,8 @@ def reencoded(snapshot: ClusterSnapshot, client: Client) -> Iterator[Object]:
             if name := value_at(workload, "status.updateRevision"):
                 revision = by_name.get((metadata["namespace"], name)) or _substitute(workload, name)
             if revision and metadata["uid"] in observed:
-                yield {
-                    **revision,
-                    "data": {"spec": {"template": {**workload["spec"]["template"], "$patch": "replace"}}},
-                }
+                template = {**workload["spec"]["template"], "$patch": "replace"}
+                yield {**revision, "data": {"spec": {"template": template}}}
 
 
 def _substitute(workload: Object, name: str) -> Object:
