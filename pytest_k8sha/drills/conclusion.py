@@ -28,9 +28,8 @@ def record_measurements(context: Context, *, complete: bool) -> None:
             continue
         if not has_alarm:
             has_alarm = True
-            recorder.event(
-                "alarm", "first failure that the drill itself measured", at=min(failure, fault.start + recovery.hi)
-            )
+            at = min(failure, fault.start + recovery.hi)
+            recorder.event("alarm", "first failure that the drill itself measured", at=at)
         if recovery.bounded:
             meanwhile = [later.name for later in monitor.faults if 0 < later.start - fault.start < recovery.lo]
             text = ", and after ".join([f"{recovery.rounded()} s after {fault.name}", *meanwhile])
@@ -55,13 +54,8 @@ def _sample_lines(context: Context) -> Iterator[str]:
     for name, source in zip(names, context.monitor.sources, strict=False):
         for sample in source.samples():
             sent = context.recorder.wall(sample.sent or sample.scheduled).isoformat()
-            line = {
-                "source": name,
-                "sent": sent,
-                "seconds": round(sample.done - sample.sent, 6),
-                "outcome": sample.outcome,
-            }
-            yield json.dumps(line) + "\n"
+            seconds = round(sample.done - sample.sent, 6)
+            yield json.dumps({"source": name, "sent": sent, "seconds": seconds, "outcome": sample.outcome}) + "\n"
 
 
 def describe(objective: Objective) -> str:

@@ -29,12 +29,9 @@ def no_primary(database: Database, members: Mapping[str, Status | str]) -> Cause
         f"{member} is a replica" if isinstance(status, Status) else f"{member} could not be asked ({status[:150]})"
         for member, status in sorted(members.items())
     ]
-    return Cause(
-        reason="NoPrimary",
-        subject=str(database),
-        message="; ".join(["no member reports that it is the primary", *states]),
-        remedy="check that a replica may be promoted, and that the failover mechanism is running and has its quorum",
-    )
+    message = "; ".join(["no member reports that it is the primary", *states])
+    remedy = "check that a replica may be promoted, and that the failover mechanism is running and has its quorum"
+    return Cause(reason="NoPrimary", subject=str(database), message=message, remedy=remedy)
 
 
 @dataclass

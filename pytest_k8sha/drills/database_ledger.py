@@ -30,12 +30,12 @@ def find(databases: Sequence[Database], options: spec.Ledger) -> list[Database]:
         selected = [database for database in databases if database.name == options.name]
     else:
         selected = [d for d in databases if not (isinstance(d, PodDatabase) and d.exemption())] or list(databases)
-    if len({_title(database) for database in selected}) == 1:
+    count = len({_title(database) for database in selected})
+    if count == 1:
         return selected
     description = f"database named {options.name}" if options.name else f"{operators.engines()} cluster"
     raise Inconclusive(
-        f"the ledger needs one {description} in {options.namespace or 'default'}, and there are "
-        f"{len({_title(database) for database in selected})}",
+        f"the ledger needs one {description} in {options.namespace or 'default'}, and there are {count}",
         allowed=sorted({database.name for database in databases}),
         remedy="select one with `ledger.name`, or name it under `databases` in the restore plan of the drill's cluster",
     )

@@ -184,17 +184,10 @@ def _of_control_plane(cluster: Cluster, error: ApiError | TransportError) -> Cau
         running = len(cluster.faults.running("etcd"))
         members = int(cluster.state.options.get("members") or cluster.capabilities.counts.get("members", 1))
         if running < quorum(members):
-            return Cause(
-                reason="QuorumLost",
-                subject="etcd",
-                message=f"it has no quorum: {running} of {members} members running, {quorum(members)} required",
-                remedy="start the lost members, or restore every member from a snapshot",
-            )
+            message = f"it has no quorum: {running} of {members} members running, {quorum(members)} required"
+            remedy = "start the lost members, or restore every member from a snapshot"
+            return Cause(reason="QuorumLost", subject="etcd", message=message, remedy=remedy)
         if not cluster.faults.running("kube-apiserver"):
             return Cause(reason="APIUnavailable", subject="Kubernetes API", message="no API server is running")
-    return Cause(
-        reason="APIUnavailable",
-        subject="Kubernetes API",
-        message=f"it is unavailable: {error}",
-        remedy="check the API servers, their load balancer and etcd",
-    )
+    message, remedy = f"it is unavailable: {error}", "check the API servers, their load balancer and etcd"
+    return Cause(reason="APIUnavailable", subject="Kubernetes API", message=message, remedy=remedy)

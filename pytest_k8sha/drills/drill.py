@@ -70,9 +70,8 @@ class Drill:
     def ceiling(self, name: str) -> Impact:
         """Returns the cluster's impact ceiling, capped at the impact of the drill."""
         order = self.clusters[name]
-        return min(
-            self.impact, Impact.parse(order.ceiling or ("observe" if order.provider == "context" else "disrupt"))
-        )
+        default = "observe" if order.provider == "context" else "disrupt"
+        return min(self.impact, Impact.parse(order.ceiling or default))
 
     def planned_step(self, location: Location, step: Step) -> drill_record.Step:
         return drill_record.Step(

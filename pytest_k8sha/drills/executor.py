@@ -80,9 +80,8 @@ class Executor:
             return True
         outcome, duration = self._record(entry, partial(self._perform, location, step))
         if step.target is not None and duration > step.target:
-            recorder.event(
-                "deviation", f"'{step.name}' took {duration:.1f} s, planned {step.target:g} s", step=entry.id
-            )
+            text = f"'{step.name}' took {duration:.1f} s, planned {step.target:g} s"
+            recorder.event("deviation", text, step=entry.id)
         if outcome.verdict is Verdict.PASSED and step.event in {"alarm", "decision"}:
             # A restore or switch follows its decision, so the event is at its start. Otherwise it is at the end.
             at = started if step.restore or step.switch else None

@@ -51,9 +51,8 @@ class OutageWatcher(Poller):
         try:
             diagnosis = diagnose(context)
         except Exception as error:  # noqa: BLE001 - an unexpected object must not end the diagnosis or the drill
-            diagnosis = Diagnosis(
-                time=context.recorder.wall(started), unread=(f"the search raised {type(error).__name__}",)
-            )
+            problem = f"the search raised {type(error).__name__}"
+            diagnosis = Diagnosis(time=context.recorder.wall(started), unread=(problem,))
         self.captures.append(Capture(started, clock.now(), diagnosis))
         return min(MAX_PAUSE, max(IDLE_FACTOR * (clock.now() - started), len(self.captures) / 5))
 

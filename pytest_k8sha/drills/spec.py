@@ -231,9 +231,8 @@ class Step(_Part):
 
     @property
     def needs_cluster(self) -> bool:
-        return self.kind in {"experiment", "apply", "snapshot", "restore", "workflow"} or isinstance(
-            self.wait, Condition
-        )
+        waits_for_object = isinstance(self.wait, Condition)
+        return self.kind in {"experiment", "apply", "snapshot", "restore", "workflow"} or waits_for_object
 
     @property
     def disrupts(self) -> bool:

@@ -53,15 +53,14 @@ def _count(cluster: Cluster, service: str) -> int:
 def serving_endpoints(slices: Iterable[Object]) -> int:
     """Counts a pod with two address families once. ``ready`` is always true with ``publishNotReadyAddresses``, so
     ``serving`` counts where it is set."""
-    return len(
-        {
-            (endpoint.get("targetRef") or {}).get("name") or endpoint["addresses"][0]
-            for endpoint_slice in slices
-            for endpoint in endpoint_slice.get("endpoints") or []
-            for conditions in [endpoint.get("conditions") or {}]
-            if conditions.get("serving", conditions.get("ready", True)) and not conditions.get("terminating")
-        }
-    )
+    names = {
+        (endpoint.get("targetRef") or {}).get("name") or endpoint["addresses"][0]
+        for endpoint_slice in slices
+        for endpoint in endpoint_slice.get("endpoints") or []
+        for conditions in [endpoint.get("conditions") or {}]
+        if conditions.get("serving", conditions.get("ready", True)) and not conditions.get("terminating")
+    }
+    return len(names)
 
 
 def by_endpoints(counts: Mapping[str, tuple[int, int]], primary: str) -> Observation:

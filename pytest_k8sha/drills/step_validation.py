@@ -103,9 +103,8 @@ class StepValidation:
         if step.rollback and ("rollback" in location or location[0] == "steady_state"):
             self.report((*location, "rollback"), "steps of a rollback or of the steady state have no rollback")
         if location[0] == "steady_state" and step.kind not in {*STEADY_STATE_KINDS, "parallel"}:
-            self.report(
-                location, f"steady-state steps must not change anything; allowed: {', '.join(STEADY_STATE_KINDS)}"
-            )
+            allowed = ", ".join(STEADY_STATE_KINDS)
+            self.report(location, f"steady-state steps must not change anything; allowed: {allowed}")
         elif (step.experiment or step.event == "fault") and (location[0] != "steps" or "rollback" in location):
             self.report(location, "a fault belongs in `steps`, where it is measured")
         if step.event == "fault" and not step.experiment:

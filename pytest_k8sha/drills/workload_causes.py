@@ -121,10 +121,9 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
         command = commands.command(
             "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
         )
-        logs = f"read `{command}`"
         remedy = "check the image's name, its pull secret and the registry"
         if failure.reason not in failures.IMAGES | failures.NO_IMAGE:
-            remedy = logs if failure.pod else failure.remedy
+            remedy = f"read `{command}`" if failure.pod else failure.remedy
         return 0, Cause(reason=failure.reason, message=message, remedy=remedy)
     if not node:
         remedy = "check that kube-scheduler is running"
@@ -136,9 +135,8 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
         about = (event.get("involvedObject") or {}).get("uid")
         if event.get("reason") in _VOLUME_EVENTS and about == pod["metadata"].get("uid"):
             remedy = "check that the volume exists, and that no other node still has it attached"
-            return 0, Cause(
-                reason=event["reason"], message=f"cannot start: {redact_text(event.get('message'))}", remedy=remedy
-            )
+            message = f"cannot start: {redact_text(event.get('message'))}"
+            return 0, Cause(reason=event["reason"], message=message, remedy=remedy)
     return 2, Cause(reason="Pending", message=f"still starting ({waiting_reason(pod) or 'no status yet'})")
 
 

@@ -53,11 +53,8 @@ def read(item: Any) -> Wanted | None:
     objective, abort = marker.kwargs.get("objective"), marker.kwargs.get("abort")
     if objective is not None:
         Objective.parse(objective)
-    return Wanted(
-        tuple(files.load([_resolve_path(item, name) for name in marker.args])),
-        objective,
-        Abort.parse(abort) if abort is not None else None,
-    )
+    orders = tuple(files.load([_resolve_path(item, name) for name in marker.args]))
+    return Wanted(orders, objective, Abort.parse(abort) if abort is not None else None)
 
 
 def _resolve_path(item: Any, name: str) -> Path:

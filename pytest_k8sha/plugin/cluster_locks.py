@@ -39,8 +39,7 @@ class ClusterLocks:
         names: list[str] = []
         if case and not self.session.dry:
             # A single-cluster test may also use others, for example as restore targets.
-            uses_fleet = case.everywhere or "fleet" in getattr(item, "fixturenames", ())
-            if uses_fleet:
+            if case.everywhere or "fleet" in getattr(item, "fixturenames", ()):
                 names = sorted(self.session.names)
             elif case.cluster:
                 names = [case.cluster]

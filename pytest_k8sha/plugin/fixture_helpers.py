@@ -117,10 +117,8 @@ class Applier:
             if ref.namespace and ref.namespace in namespaces:
                 continue  # deleted with its namespace
             try:
-                self._cluster.resource(ref.api_version, ref.kind).delete(ref.name, ref.namespace)
-            except ApiError as error:
-                if error.status != 404:
-                    self._session.leave(str(ref), self._cluster.name, error)
+                with ApiError.suppress(404):
+                    self._cluster.resource(ref.api_version, ref.kind).delete(ref.name, ref.namespace)
             except K8shaError as error:
                 self._session.leave(str(ref), self._cluster.name, error)
 
@@ -182,9 +180,8 @@ def examine_fleet(session: Session, case: Case) -> dict[str, diagnostics.Diagnos
 def _namespaces(case: Case | None) -> list[str]:
     if case is None:
         return []
-    return list(
-        dict.fromkeys([*case.namespaces_on(case.cluster), *(name for t in _tenants(case) for name in t.namespaces)])
-    )
+    of_tenants = [name for tenant in _tenants(case) for name in tenant.namespaces]
+    return list(dict.fromkeys([*case.namespaces_on(case.cluster), *of_tenants]))
 
 
 def _tenants(case: Case) -> list[Tenant]:

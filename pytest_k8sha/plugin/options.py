@@ -44,12 +44,14 @@ IMPACTS = ("observe", "rehearse", "exercise", "disrupt")
 def add_options(parser: pytest.Parser) -> None:
     """Declares all options, without reading any file."""
     group = parser.getgroup("k8sha", "Kubernetes clusters (pytest-k8sha)")
-    group.addoption(
+
+    def add_repeatable(name: str, metavar: str, text: str) -> None:
+        group.addoption(name, action="append", default=[], metavar=metavar, help=text)
+
+    add_repeatable(
         "--k8sha-cluster",
-        action="append",
-        default=[],
-        metavar="NAME=PROVIDER[:ARG][,KEY=VALUE...]",
-        help="a cluster of the fleet, such as east=local,members=3,nodes=9,zones=3 or prod=context:prod-eu; may be "
+        "NAME=PROVIDER[:ARG][,KEY=VALUE...]",
+        "a cluster of the fleet, such as east=local,members=3,nodes=9,zones=3 or prod=context:prod-eu; may be "
         f"given several times (default: {DEFAULT_CLUSTER})",
     )
     group.addoption(
@@ -62,27 +64,21 @@ def add_options(parser: pytest.Parser) -> None:
         help="the highest impact of this run on any cluster: observe, rehearse, exercise or disrupt; it lowers a "
         "cluster's own ceiling and never raises it; checks that need more are not evaluated",
     )
-    group.addoption(
+    add_repeatable(
         "--k8sha-namespace",
-        action="append",
-        default=[],
-        metavar="NAME",
-        help="check the workloads of this namespace, and omit the findings of other namespaces in all suites; "
+        "NAME",
+        "check the workloads of this namespace, and omit the findings of other namespaces in all suites; "
         "repeatable (default: all except system namespaces)",
     )
-    group.addoption(
+    add_repeatable(
         "--k8sha-team",
-        action="append",
-        default=[],
-        metavar="NAME",
-        help="check the workloads of this team, and omit the findings of other teams in all suites; repeatable",
+        "NAME",
+        "check the workloads of this team, and omit the findings of other teams in all suites; repeatable",
     )
-    group.addoption(
+    add_repeatable(
         "--k8sha-team-label",
-        action="append",
-        default=[],
-        metavar="KEY",
-        help="the label that names the team of an object or namespace; repeatable (default: team, owner or similar)",
+        "KEY",
+        "the label that names the team of an object or namespace; repeatable (default: team, owner or similar)",
     )
     group.addoption(
         "--k8sha-slo",
@@ -106,12 +102,10 @@ def add_options(parser: pytest.Parser) -> None:
         metavar="FILE",
         help="a price file; the report then shows the cost of each tenant (its schema: `k8sha schema prices`)",
     )
-    group.addoption(
+    add_repeatable(
         "--k8sha-goal",
-        action="append",
-        default=[],
-        metavar="NAME=TIME",
-        help="a threshold for the control plane, such as election=3s or certificate=60d; may be given several times "
+        "NAME=TIME",
+        "a threshold for the control plane, such as election=3s or certificate=60d; may be given several times "
         "(docs/control-plane.md lists names, defaults and their sources)",
     )
     group.addoption(
@@ -135,12 +129,10 @@ def add_options(parser: pytest.Parser) -> None:
         metavar="FILE",
         help="the monitoring plan (YAML): the server that sees all clusters; see `k8sha schema monitoring`",
     )
-    group.addoption(
+    add_repeatable(
         "--k8sha-objective",
-        action="append",
-        default=[],
-        metavar="TRIAL: OBJECTIVE",
-        help="objective of a trial, such as 'update: error_rate <= 0.1%%' or 'drain within 300s'; may be given several "
+        "TRIAL: OBJECTIVE",
+        "objective of a trial, such as 'update: error_rate <= 0.1%%' or 'drain within 300s'; may be given several "
         "times (docs/availability.md lists trials and defaults)",
     )
     group.addoption(
@@ -156,12 +148,10 @@ def add_options(parser: pytest.Parser) -> None:
     group.addoption(
         "--k8sha-record", metavar="FILE", help="write the record to FILE; an intact record there is continued"
     )
-    group.addoption(
+    add_repeatable(
         "--k8sha-compare",
-        action="append",
-        default=[],
-        metavar="RECORD",
-        help="compare the report with this record of an earlier run, or with the record*.jsonl of a folder; may "
+        "RECORD",
+        "compare the report with this record of an earlier run, or with the record*.jsonl of a folder; may "
         "be given several times, for the shards of one run",
     )
     group.addoption(

@@ -136,9 +136,8 @@ def _check_reachable(session: Session, opened: Fleet) -> None:
 
     They share one timeout, which also covers a credential plugin that waits for a login.
     """
-    jobs = {
-        name: partial(getattr, cluster, "capabilities") for name, cluster in opened.items() if not cluster.state.made
-    }
+    existing = [name for name, cluster in opened.items() if not cluster.state.made]
+    jobs = {name: partial(getattr, opened[name], "capabilities") for name in existing}
     if jobs:
         connection.warm()  # outside the clusters' timeout
     results = at_once(jobs, REACH)
@@ -156,8 +155,7 @@ def _set_up(session: Session, opened: Fleet) -> None:
     """Probes each cluster, applies its manifests and creates its declared tenants. Clusters fail independently."""
 
     def set_up_cluster(name: str) -> None:
-        ready = _ready(session, opened, name)
-        session.save(Readiness.file(name), asdict(ready))
+        session.save(Readiness.file(name), asdict(_ready(session, opened, name)))
 
     with ThreadPoolExecutor(max_workers=max(1, len(opened))) as pool:
         for future in [pool.submit(set_up_cluster, name) for name in opened]:

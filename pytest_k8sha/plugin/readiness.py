@@ -43,6 +43,5 @@ class Readiness:
     def share(self, cluster: Cluster) -> None:
         """Reuses the capabilities that another process has probed."""
         if self.capabilities and "capabilities" not in vars(cluster):
-            capabilities = Capabilities(**self.capabilities)
-            cluster.capabilities = capabilities
-            cluster.guard.uid = capabilities.uid
+            cluster.capabilities = Capabilities(**self.capabilities)
+            cluster.guard.uid = cluster.capabilities.uid

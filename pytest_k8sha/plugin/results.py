@@ -66,8 +66,7 @@ class Results:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        for item in getattr(report, "k8sha_teardown", ()):
-            self.session.leftovers.append(item)
+        self.session.leftovers.extend(getattr(report, "k8sha_teardown", ()))
         for name, problem in getattr(report, ATTRIBUTE, {}).items():
             self._unusable(name, problem)
             if isinstance(report.longrepr, str) and report.outcome == "failed":
@@ -170,16 +169,8 @@ class Results:
         for text in self.session.notes:
             self._write("note", {"text": text})
         if not self.problem:  # a record with a missing line must not look complete
-            self._write(
-                "run.end",
-                {
-                    "exitstatus": status,
-                    "totals": dict(totals),
-                    "duration": round(self._clock.spent, 3),
-                    "interrupted": interrupted,
-                    "other_failures": self.other_failures,
-                },
-            )
+            outcome = {"exitstatus": status, "totals": dict(totals), "duration": round(self._clock.spent, 3)}
+            self._write("run.end", {**outcome, "interrupted": interrupted, "other_failures": self.other_failures})
         record, self._record = self._record, None
         if record is None:
             return
@@ -203,19 +194,17 @@ class Results:
             try:
                 path = self.path or session.folder.path / "record.jsonl"
                 self._record = Record(path, session.folder.run)
-                self._record.append(
-                    "run.start",
-                    {
-                        "tool_version": __version__,
-                        "python": platform.python_version(),
-                        "argv": [str(argument) for argument in config.invocation_params.args],
-                        "shard": "",
-                        "clusters": session.names,
-                        "namespaces": list(session.options.namespaces),
-                        **({"teams": list(session.options.teams)} if session.options.teams else {}),
-                        "salt": salt(),
-                    },
-                )
+                start = {
+                    "tool_version": __version__,
+                    "python": platform.python_version(),
+                    "argv": [str(argument) for argument in config.invocation_params.args],
+                    "shard": "",
+                    "clusters": session.names,
+                    "namespaces": list(session.options.namespaces),
+                    **({"teams": list(session.options.teams)} if session.options.teams else {}),
+                    "salt": salt(),
+                }
+                self._record.append("run.start", start)
             except Busy as error:
                 raise pytest.UsageError(str(error)) from error
             except K8shaError as error:

@@ -112,14 +112,14 @@ class ClusterInTest:
             self._permit(check.spec.id, check.spec.impact)
         namespaces = [namespace] if namespace else self._namespaces() or [self.cluster.namespace]
         foreign = [name for name in namespaces if name != namespace and not self.cluster.guard.owns(name)]
-        if foreign and any(check.spec.impact is Impact.DISRUPT for check in checks):
+        disrupts = any(check.spec.impact is Impact.DISRUPT for check in checks)
+        if foreign and disrupts:
             raise UsageError(
                 "the check would disrupt every workload of a namespace that this run did not create",
                 value=foreign[0],
                 remedy="pass namespace=… if that is intended",
             )
         objects = self.cluster.applied_objects.take([*namespaces, *self._namespaces()])
-        disrupts = any(check.spec.impact is Impact.DISRUPT for check in checks)
         not_ready = await_ready(self.cluster, filter(is_workload, objects), START if disrupts else CHECK_START)
         if objects and set(ids) & set(DATABASE_CHECKS):
             # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.

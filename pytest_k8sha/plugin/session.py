@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -76,6 +77,7 @@ class Session:
         """Connects a cluster's methods to the running test."""
         self.begun = False
         """Whether this process created or joined the run's folder."""
+        self._ready: dict[str, Readiness] = {}
         self._secrets: set[str] = set()
         self._mask: OutputMask | None = None
         self.provided = False
@@ -152,14 +154,11 @@ class Session:
         problems: list[FileProblem] = []
         unknown: list[UsageError] = []
         for name, order in self.spec.clusters.items():
-            try:
+            with _collected(problems):
                 manifests.load(order.apply, {PROBE_IMAGE: ""})
-            except FileProblems as error:
-                problems += error.problems
             try:
-                self.models.prepare(order.tenants)
-            except FileProblems as error:
-                problems += error.problems
+                with _collected(problems):
+                    self.models.prepare(order.tenants)
             except UsageError as error:
                 raise UsageError(f"cluster {name}: {error}") from error
             restore_plan = order.restore or self.options.restore
@@ -167,43 +166,34 @@ class Session:
                 from pytest_k8sha.disaster_recovery.backup import plan
                 from pytest_k8sha.disaster_recovery.continuity import bia
 
-                try:
+                with _collected(problems):
                     impact = plan.load(restore_plan).bia
                     if impact:
                         bia.load(impact)
-                except FileProblems as error:
-                    problems += error.problems
             if order.provider == "context":
                 # The provider detects this too, but by then other clusters would be starting.
                 options: Any = order.provider_options(self.registry)
                 try:
-                    kubeconfig.load(options.kubeconfig, order.argument)
-                except FileProblems as error:
-                    problems += error.problems
+                    with _collected(problems):
+                        kubeconfig.load(options.kubeconfig, order.argument)
                 except UsageError as error:
                     unknown.append(error)
         if unknown and len(unknown) == len(self.spec.clusters):
             raise unknown[0]  # otherwise the other clusters run, and tests report the error
         for read in (lambda: self.options.prices, lambda: self.options.federation and self.federation):
-            try:
+            with _collected(problems):
                 read()
-            except FileProblems as error:
-                problems += error.problems
         if self.options.monitoring:
             from pytest_k8sha.disaster_recovery.monitoring import plan as monitoring_plan
 
-            try:
+            with _collected(problems):
                 monitoring_plan.load(self.options.monitoring, self.spec.clusters)
-            except FileProblems as error:
-                problems += error.problems
         if self.failover_plan:
             from pytest_k8sha.disaster_recovery.failover.plan import load
 
-            try:
+            with _collected(problems):
                 # A single cluster cannot fail over; the plan may be meant for other runs.
                 load(self.failover_plan, self.spec.clusters if len(self.spec.clusters) > 1 else None)
-            except FileProblems as error:
-                problems += error.problems
         if problems:
             raise FileProblems(dict.fromkeys(problems))
         for path in self.options.compare:
@@ -249,10 +239,6 @@ class Session:
             for cluster in fleet.values():
                 self.attach(cluster)
         return fleet
-
-    @cached_property
-    def _ready(self) -> dict[str, Readiness]:
-        return {}
 
     @cached_property
     def _redactor(self) -> Redactor:
@@ -382,3 +368,12 @@ class Session:
     def save(self, name: str, data: Mapping[str, Any]) -> None:
         """Atomically stores data for the other processes of the run."""
         files.write(self.folder.path / name, json.dumps(data))
+
+
+@contextmanager
+def _collected(problems: list[FileProblem]) -> Iterator[None]:
+    """Adds the errors in a file to ``problems`` instead of raising them."""
+    try:
+        yield
+    except FileProblems as error:
+        problems += error.problems

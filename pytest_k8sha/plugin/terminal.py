@@ -18,6 +18,7 @@ WORST = 5
 TABLE_ROWS = 12
 TODO_LIST = "k8sha-todo-list"
 """``-p no:k8sha-todo-list`` omits the problems from the summary. `k8sha run` passes it, and prints them itself."""
+_MARKUP = {Verdict.PASSED: {"green": True}, Verdict.FAILED: {"red": True}, Verdict.INCONCLUSIVE: {"yellow": True}}
 
 
 class Terminal:
@@ -107,7 +108,7 @@ class Terminal:
             tr.write(f"{cluster or '(no specific cluster)':<12} {suite:<14}")
             for verdict in Verdict:
                 if counts[verdict]:
-                    tr.write(f" {counts[verdict]} {verdict}", **_markup(verdict))
+                    tr.write(f" {counts[verdict]} {verdict}", **_MARKUP.get(verdict, {}))
             tr.line("")
         unusable = [
             f"{name:<12} cannot be used; tests that did not run because of it: {facts['unjudged']}"
@@ -120,15 +121,3 @@ class Terminal:
         for lines, colour in ((unusable, "red"), (leftovers, "yellow")):
             for line in lines[:WORST] + ([f"and {len(lines) - WORST} more"] if lines[WORST:] else []):
                 tr.write_line(line, **{colour: True})
-
-
-def _markup(verdict: Verdict) -> dict[str, bool]:
-    match verdict:
-        case Verdict.PASSED:
-            return {"green": True}
-        case Verdict.FAILED:
-            return {"red": True}
-        case Verdict.INCONCLUSIVE:
-            return {"yellow": True}
-        case _:
-            return {}

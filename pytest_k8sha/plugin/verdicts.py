@@ -124,9 +124,7 @@ class Verdicts:
         data = getattr(report, "k8sha", None)
         if data is None or hasattr(report, "wasxfail") or report.outcome not in {"failed", "skipped"}:
             return None
-        if not data["judged"]:
-            return None
-        return CATEGORIES.get(Verdict(data["verdict"]))
+        return CATEGORIES.get(Verdict(data["verdict"])) if data["judged"] else None
 
     def _conclude(self, case: Case, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
         error = _translate(call.excinfo.value if call.excinfo else None)
