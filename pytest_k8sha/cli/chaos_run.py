@@ -80,9 +80,8 @@ def run(
     if abort:
         abort.fit(rate)
     if not cluster and fleet is None:
-        raise UsageError(
-            "faults need a cluster that is named explicitly", remedy="--cluster NAME=context:…,ceiling=disrupt"
-        )
+        problem = "faults need a cluster that is named explicitly"
+        raise UsageError(problem, remedy="--cluster NAME=context:…,ceiling=disrupt")
     judge, manual_abort, data = Judge(), ManualAbort(), dict[str, Any]()
     error: K8shaError | None = None
     with Interruption() as interruption, _cluster(cluster, fleet, interruption) as (target_cluster, journal):

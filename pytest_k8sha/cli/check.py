@@ -42,10 +42,8 @@ def check(
     loss of each zone and node, an upgrade, and each patch. The exit codes are those of `k8sha run`.
     """
     if (cluster or fleet) and (contexts or kubeconfig):
-        raise UsageError(
-            "--context and --kubeconfig exclude --cluster and --fleet",
-            remedy="use --cluster NAME=context:CONTEXT,kubeconfig=FILE",
-        )
+        problem = "--context and --kubeconfig exclude --cluster and --fleet"
+        raise UsageError(problem, remedy="use --cluster NAME=context:CONTEXT,kubeconfig=FILE")
     selection = select([], skip=options.split(skip))
     if not (cluster or fleet):
         cluster = _clusters(contexts, kubeconfig)

@@ -58,9 +58,8 @@ def select(
             raise UsageError("not a suite, a check id or a path", value=argument, allowed=suite_paths)
     selection.paths = list(dict.fromkeys(selection.paths)) or [str(path) for path in suite_paths.values()]
     if not selection.paths:
-        raise EnvironmentFailure(
-            "this installation has no bundled suites", remedy="reinstall it from its source folder or wheel"
-        )
+        remedy = "reinstall it from its source folder or wheel"
+        raise EnvironmentFailure("this installation has no bundled suites", remedy=remedy)
     skip = list(skip)
     if skip:  # only then, because this imports the user's test files
         selection.skipped = _nodes(skip, selection.paths)

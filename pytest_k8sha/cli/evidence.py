@@ -23,10 +23,8 @@ def require_extra() -> None:
     """Raises `EnvironmentFailure` unless the libraries for signatures and time stamps are installed."""
     missing = [name for name in ("in_toto_attestation", "securesystemslib", "rfc3161_client") if not find_spec(name)]
     if missing:
-        raise EnvironmentFailure(
-            f"evidence packs need {', '.join(missing)}",
-            remedy="pip install in-toto-attestation rfc3161-client securesystemslib",
-        )
+        remedy = "pip install in-toto-attestation rfc3161-client securesystemslib"
+        raise EnvironmentFailure(f"evidence packs need {', '.join(missing)}", remedy=remedy)
 
 
 @click.group("evidence")

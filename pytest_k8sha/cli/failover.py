@@ -127,9 +127,8 @@ def _mechanism_cluster(name: str, cluster: str) -> dict[str, ClusterState]:
         return {name: kept[name]} if name in kept else {}
     order = spec.from_options([cluster], registry).clusters.get(name)
     if order is None or order.provider != "context":
-        raise UsageError(
-            f"cluster {name} must be a kubeconfig context", value=cluster, remedy=f"--cluster {name}=context:…"
-        )
+        problem = f"cluster {name} must be a kubeconfig context"
+        raise UsageError(problem, value=cluster, remedy=f"--cluster {name}=context:…")
     provider_options = order.provider_options(registry).model_dump()
     kubeconfig, context = provider_options["kubeconfig"] or "", order.argument or ""
     return {name: ClusterState(name, "context", "", kubeconfig, context, options=provider_options)}

@@ -105,9 +105,8 @@ def drift(
     declared = [drifts.Override.parse(text) for text in overrides]
     states = _states(contexts, kubeconfig, all_contexts=False)
     if len(states) < 2:
-        raise UsageError(
-            "drift compares two or more clusters", value=", ".join(states), remedy="name two with --context"
-        )
+        remedy = "name two with --context"
+        raise UsageError("drift compares two or more clusters", value=", ".join(states), remedy=remedy)
     with opened(states) as clusters:
         optional = () if kinds else drifts.optional_kinds()
         reading = drifts.gather(clusters, compared_kinds, namespace, timeout=timeout, optional=optional)
@@ -185,7 +184,6 @@ def _states(contexts: tuple[str, ...], file: Path | None, *, all_contexts: bool)
         return {name: ClusterState(name=name, context=name, **common) for name in names}
     kept = ClusterProvisioner(Settings.from_environment(), Registry(), lambda _: None).kept()
     if not kept:
-        raise UsageError(
-            "there is no cluster to read", remedy="give --context or --all-contexts, or create clusters with `k8sha up`"
-        )
+        remedy = "give --context or --all-contexts, or create clusters with `k8sha up`"
+        raise UsageError("there is no cluster to read", remedy=remedy)
     return dict(kept)

@@ -142,11 +142,9 @@ def _check_names(name: str, namespace: str, cluster: str) -> None:
         if not NAME.fullmatch(value):
             raise UsageError(f"{option} takes a lower-case DNS label of at most 32 characters", value=value)
     if not namespace.startswith("k8sha"):
-        raise UsageError(
-            "the manifests restrict the pods of their namespace, and `kubectl delete -f` deletes it",
-            value=namespace,
-            remedy="name one that begins with k8sha; the Helm chart installs into any namespace",
-        )
+        problem = "the manifests restrict the pods of their namespace, and `kubectl delete -f` deletes it"
+        remedy = "name one that begins with k8sha; the Helm chart installs into any namespace"
+        raise UsageError(problem, value=namespace, remedy=remedy)
 
 
 def _files(paths: list[tuple[str, Path | None]]) -> dict[str, str]:

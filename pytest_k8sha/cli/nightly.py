@@ -248,9 +248,8 @@ def _shard(text: str | None, night: str | None) -> tuple[int, int]:
     if not match or int(match[1]) > int(match[2]):
         raise UsageError("--shard takes I/N, with I from 0 to N", value=text, remedy="e.g. 0/4")
     if not night:
-        raise UsageError(
-            "--shard needs --night, by which shards find each other", remedy="give each the same --night NAME"
-        )
+        problem = "--shard needs --night, by which shards find each other"
+        raise UsageError(problem, remedy="give each the same --night NAME")
     return int(match[1]), int(match[2])
 
 
@@ -260,9 +259,8 @@ def _night(records: str, name: str, clusters: list[str], shards: int) -> Night:
     from pytest_k8sha.reports.nightly.store import open_store
 
     if not re.fullmatch(NIGHT, name):
-        raise UsageError(
-            "a night's name must consist of letters and digits, with . _ - allowed between them", value=name
-        )
+        problem = "a night's name must consist of letters and digits, with . _ - allowed between them"
+        raise UsageError(problem, value=name)
     store = open_store(records)
     baseline = Baseline.load(store)
     if name in baseline.nights:

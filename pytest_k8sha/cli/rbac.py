@@ -86,18 +86,14 @@ def rbac(
     from pytest_k8sha.rules.tenancy import mapping
 
     if Impact.parse(impact) > Impact.OBSERVE:
-        raise UsageError(
-            "a role can be generated only for the impact observe",
-            value=impact,
-            allowed=[str(Impact.OBSERVE)],
-            remedy="run on a test cluster with the role cluster-admin",
-        )
+        problem = "a role can be generated only for the impact observe"
+        remedy = "run on a test cluster with the role cluster-admin"
+        raise UsageError(problem, value=impact, allowed=[str(Impact.OBSERVE)], remedy=remedy)
     chosen, groups = options.suites(suite), options.split(api_groups)
     for group in groups:
         if not API_GROUP.fullmatch(group):
-            raise UsageError(
-                "an API group of custom resources must be a domain name", value=group, remedy="e.g. cache.example.com"
-            )
+            problem = "an API group of custom resources must be a domain name"
+            raise UsageError(problem, value=group, remedy="e.g. cache.example.com")
     first_look = bool(path) if first_look is None else first_look
     if first_look and click.get_current_context().get_parameter_source("name") is ParameterSource.DEFAULT:
         name = permissions.FIRST_LOOK

@@ -70,9 +70,8 @@ def report(
         if exceptions:
             raise UsageError("--exceptions does not apply to a drill, whose verdict is the recorded one")
         if team or namespace or sarif or junit or openreports:
-            raise UsageError(
-                "--team, --namespace, --sarif, --junit and --openreports do not apply to the report of a drill"
-            )
+            problem = "--team, --namespace, --sarif, --junit and --openreports do not apply to the report of a drill"
+            raise UsageError(problem)
         folder = out or current_files[0].parent
         _drill_report(result, earlier_files, folder, controls_file, with_pdf=with_pdf, as_json=as_json)
         return

@@ -117,9 +117,8 @@ def _described(spec: FleetSpec, registry: Registry, models: Any) -> Iterator[tup
                 raise UsageError("no tenant is declared for this cluster", value=name, remedy="use a fleet file")
             opened_cluster = opened(Settings.from_environment(), registry, name, order, folder)
             if opened_cluster is None:
-                raise UsageError(
-                    "this cluster does not exist", value=name, remedy=commands.command("k8sha up --cluster {}=…", name)
-                )
+                remedy = commands.command("k8sha up --cluster {}=…", name)
+                raise UsageError("this cluster does not exist", value=name, remedy=remedy)
             tenants = [models.describe(opened_cluster, tenant) for tenant in models.prepare(order.tenants)]
             yield name, opened_cluster, tenants
 

@@ -47,11 +47,8 @@ def find(cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path
             _show(proposal, missed, absent, str(mapping))
         click.get_current_context().exit(int(bool(missed or absent)))
     if not proposal.tenants:
-        raise EnvironmentFailure(
-            "each namespace of this cluster belongs to the platform",
-            value=name,
-            remedy="name the label of the tenants' namespaces: --label KEY",
-        )
+        problem = "each namespace of this cluster belongs to the platform"
+        raise EnvironmentFailure(problem, value=name, remedy="name the label of the tenants' namespaces: --label KEY")
     if as_json:
         entries = [tenant.as_dict() for tenant in proposal.tenants]
         console.dump({"tenants": entries, "platform": [*proposal.platform]})
@@ -71,16 +68,14 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
     registry = Registry()
     spec = options.read_fleet(clusters, fleet, registry)
     if len(spec.clusters) != 1:
-        raise UsageError(
-            "a mapping file describes one cluster", value=", ".join(spec.clusters), remedy="name one: --cluster"
-        )
+        problem = "a mapping file describes one cluster"
+        raise UsageError(problem, value=", ".join(spec.clusters), remedy="name one: --cluster")
     (name, order), *_ = spec.clusters.items()
     with temporary.folder() as folder:
         cluster = opened(Settings.from_environment(), registry, name, order, folder)
         if cluster is None:
-            raise UsageError(
-                "this cluster does not exist", value=name, remedy=commands.command("k8sha up --cluster {}=…", name)
-            )
+            remedy = commands.command("k8sha up --cluster {}=…", name)
+            raise UsageError("this cluster does not exist", value=name, remedy=remedy)
         return name, proposals.read(cluster, label)
 
 

@@ -115,11 +115,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             expected_uid = self.state.options.get("uid")
             actual_uid = client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"]
             if expected_uid != actual_uid:
-                raise UsageError(
-                    f"cluster {self.name} needs its matching uid for the impact ceiling {self.ceiling}",
-                    value=expected_uid,
-                    remedy=f"if this is the intended cluster, add uid={actual_uid}",
-                )
+                problem = f"cluster {self.name} needs its matching uid for the impact ceiling {self.ceiling}"
+                remedy = f"if this is the intended cluster, add uid={actual_uid}"
+                raise UsageError(problem, value=expected_uid, remedy=remedy)
         self.guard.uid = self.state.details.get("uid", "")
         return client
 
@@ -366,10 +364,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
                 describe=lambda _: "it still exists",
             )
         except WaitTimeout as error:
-            raise EnvironmentFailure(
-                f"namespace {name} is stuck after {error.waited:.0f} s: {self.remains(name)}",
-                remedy="remove the finalizers named here if their controller is gone",
-            ) from error
+            problem = f"namespace {name} is stuck after {error.waited:.0f} s: {self.remains(name)}"
+            remedy = "remove the finalizers named here if their controller is gone"
+            raise EnvironmentFailure(problem, remedy=remedy) from error
 
     def remains(self, namespace: str) -> str:
         """Returns what blocks the deletion of a namespace, from its status conditions."""

@@ -40,10 +40,8 @@ def distinct(clusters: Mapping[str, Cluster]) -> None:
         raise DuplicateCluster(name, other)
     for name, uid in uids.items():
         if not uid:
-            raise Inconclusive(
-                f"it is unknown whether {name} is a distinct cluster",
-                remedy="let its context read the namespace kube-system",
-            )
+            problem = f"it is unknown whether {name} is a distinct cluster"
+            raise Inconclusive(problem, remedy="let its context read the namespace kube-system")
 
 
 @dataclass(frozen=True)

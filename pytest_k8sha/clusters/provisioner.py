@@ -65,9 +65,8 @@ class ClusterProvisioner:
                 if len(failures) == len(spec.clusters):
                     raise failures[0]
         except Timeout as error:
-            raise EnvironmentFailure(
-                f"another process of this run held {lock.lock_file} for {LOCK_DEADLINE:.0f} s", remedy="k8sha recover"
-            ) from error
+            problem = f"another process of this run held {lock.lock_file} for {LOCK_DEADLINE:.0f} s"
+            raise EnvironmentFailure(problem, remedy="k8sha recover") from error
 
     def _create_all(
         self, folder: RunFolder, spec: FleetSpec, options: dict[str, Any], *, reuse: bool
@@ -179,11 +178,8 @@ class ClusterProvisioner:
                     return kept
                 if folder.exists():
                     if (folder / STATE_FILE).exists() and self._alive(folder):
-                        raise UsageError(
-                            "a kept cluster with this name has different options",
-                            value=name,
-                            remedy=commands.command("k8sha down {}", name),
-                        )
+                        problem = "a kept cluster with this name has different options"
+                        raise UsageError(problem, value=name, remedy=commands.command("k8sha down {}", name))
                     self.drop(name)
                 folder.mkdir(mode=0o700)
                 journal = Journal(folder / "journal.jsonl", run=f"up-{name}", label="k8sha-up")

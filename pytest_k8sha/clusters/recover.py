@@ -84,9 +84,8 @@ def recover(
     except Timeout as error:
         raise EnvironmentFailure(f"another k8sha recover held {lock.lock_file} for {LOCK_DEADLINE:.0f} s") from error
     except OSError as error:
-        raise EnvironmentFailure(
-            f"{settings.state} cannot be cleaned up ({error})", remedy="run it as the owner of that folder"
-        ) from error
+        problem = f"{settings.state} cannot be cleaned up ({error})"
+        raise EnvironmentFailure(problem, remedy="run it as the owner of that folder") from error
     return [*recovered, *filter(None, unfinished)]
 
 

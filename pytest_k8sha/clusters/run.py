@@ -58,10 +58,8 @@ class RunFolder:
             Journal(temporary / "journal.jsonl", run=run.id, label=run.owner).close(clean=False)
             temporary.rename(path)
         except OSError as error:
-            raise EnvironmentFailure(
-                f"the run's folder {path} cannot be created ({error.strerror})",
-                remedy="set K8SHA_STATE to a writable folder",
-            ) from error
+            problem = f"the run's folder {path} cannot be created ({error.strerror})"
+            raise EnvironmentFailure(problem, remedy="set K8SHA_STATE to a writable folder") from error
         return cls(path, run, owner, Journal(path / "journal.jsonl", run=run.id, label=run.owner))
 
     @classmethod

@@ -168,17 +168,12 @@ class ClusterOrder(BaseModel):
         ``ValidationError``."""
         provider = registry.get(self.provider)
         if self.argument and not getattr(provider, "takes_argument", True):
-            raise UsageError(
-                f"the provider {self.provider} takes no argument",
-                value=self.argument,
-                remedy=f"omit it: NAME={self.provider}",
-            )
+            problem = f"the provider {self.provider} takes no argument"
+            raise UsageError(problem, value=self.argument, remedy=f"omit it: NAME={self.provider}")
         if (self.images or self.build) and not hasattr(provider, "images"):
-            raise UsageError(
-                f"the provider {self.provider} cannot copy images to its nodes",
-                value=", ".join([*self.build, *self.images]),
-                remedy="use the provider kind, or push them to a registry that the nodes reach",
-            )
+            problem = f"the provider {self.provider} cannot copy images to its nodes"
+            remedy = "use the provider kind, or push them to a registry that the nodes reach"
+            raise UsageError(problem, value=", ".join([*self.build, *self.images]), remedy=remedy)
         options = provider.options.model_validate(self.keys)
         if check_source := getattr(provider, "check_source", None):
             check_source(self.argument, options)
@@ -200,11 +195,8 @@ def from_options(options: Iterable[str], registry: Registry, models: Models | No
     for text in options:
         name, equals, rest = text.partition("=")
         if not equals or not rest:
-            raise UsageError(
-                "a cluster is given as NAME=PROVIDER[:ARGUMENT][,key=value…]",
-                value=text,
-                remedy="e.g. east=local,nodes=3",
-            )
+            problem = "a cluster is given as NAME=PROVIDER[:ARGUMENT][,key=value…]"
+            raise UsageError(problem, value=text, remedy="e.g. east=local,nodes=3")
         if not NAME.fullmatch(name):
             raise UsageError("a cluster's name must be a lower-case DNS label of at most 32 characters", value=name)
         if name in clusters:

@@ -100,9 +100,8 @@ class Checkpoint(BaseModel):
         if not text.strip() or not name.strip():
             raise UsageError("an answer needs a text and a name")
         if question.person and name.casefold().split() != question.person.casefold().split():
-            raise UsageError(
-                f"step {question.step} must be answered by another person", value=name, allowed=[question.person]
-            )
+            problem = f"step {question.step} must be answered by another person"
+            raise UsageError(problem, value=name, allowed=[question.person])
         answer = Answer(text=text.strip(), name=question.person or name.strip())
         files.write(self.folder / f"{question.step}.answer", answer.model_dump_json())
 

@@ -34,11 +34,9 @@ def find(databases: Sequence[Database], options: spec.Ledger) -> list[Database]:
     if count == 1:
         return selected
     description = f"database named {options.name}" if options.name else f"{operators.engines()} cluster"
-    raise Inconclusive(
-        f"the ledger needs one {description} in {options.namespace or 'default'}, and there are {count}",
-        allowed=sorted({database.name for database in databases}),
-        remedy="select one with `ledger.name`, or name it under `databases` in the restore plan of the drill's cluster",
-    )
+    problem = f"the ledger needs one {description} in {options.namespace or 'default'}, and there are {count}"
+    remedy = "select one with `ledger.name`, or name it under `databases` in the restore plan of the drill's cluster"
+    raise Inconclusive(problem, allowed=sorted({database.name for database in databases}), remedy=remedy)
 
 
 def _title(database: Database) -> str:

@@ -55,9 +55,8 @@ class StepValidation:
     def _file(self, path: Path | str) -> Path:
         resolved = self.drill.path.parent / path
         if not resolved.exists():
-            raise UsageError(
-                "no such file", value=str(path), remedy="paths are relative to the folder of the drill file"
-            )
+            remedy = "paths are relative to the folder of the drill file"
+            raise UsageError("no such file", value=str(path), remedy=remedy)
         return resolved
 
     def _allow(self, cluster: str, impact: Impact) -> None:
@@ -71,9 +70,8 @@ class StepValidation:
             problem = "the drill has no such cluster" if name else "`cluster` must name one of the drill's clusters"
             raise UsageError(problem, value=name or None, allowed=drill.clusters)
         if impact > drill.impact:
-            raise UsageError(
-                f"this needs {impact}, above the drill's impact {drill.impact}", remedy=f"impact: {impact}"
-            )
+            problem = f"this needs {impact}, above the drill's impact {drill.impact}"
+            raise UsageError(problem, remedy=f"impact: {impact}")
         if impact > drill.ceiling(name):
             problem = f"this needs {impact}, above the ceiling {drill.ceiling(name)} of cluster {name}"
             raise UsageError(problem, remedy=f"if that is intended, give the cluster `ceiling: {impact}`")
@@ -81,9 +79,8 @@ class StepValidation:
     def _need_provider(self, cluster: str, action: str) -> None:
         order = self.drill.clusters.get(self.drill.cluster_name(cluster))
         if order and order.provider == "context":
-            raise UsageError(
-                f"{action} needs a cluster that k8sha created", remedy="run your own tool in a command step"
-            )
+            problem = f"{action} needs a cluster that k8sha created"
+            raise UsageError(problem, remedy="run your own tool in a command step")
 
     def _members(self) -> list[str]:
         if not (self.drill.failover or self.drill.spec.failover):
@@ -159,9 +156,8 @@ class StepValidation:
             if not shutil.which(str(self.drill.path.parent / program) if "/" in program else program):
                 raise UsageError("no such executable program", value=program)
             if operators := {"|", "&&", "||", ">", ">>"}.intersection(step.command):
-                raise UsageError(
-                    "the command is not run in a shell", value=min(operators), remedy="write [sh, -c, '…']"
-                )
+                problem = "the command is not run in a shell"
+                raise UsageError(problem, value=min(operators), remedy="write [sh, -c, '…']")
         elif step.manual and step.manual.by == "witness" and not self.drill.spec.people.witness:
             raise UsageError("the drill has no witness", remedy="add people.witness")
         elif step.notify and not self.drill.receivers and "notify" not in self.invalid:
@@ -188,9 +184,8 @@ class StepValidation:
             case path:
                 orders = files.load([self._file(str(path))])
         if len(orders) != 1:
-            raise UsageError(
-                f"the file has {len(orders)} experiments", remedy="use one file and one step for each experiment"
-            )
+            remedy = "use one file and one step for each experiment"
+            raise UsageError(f"the file has {len(orders)} experiments", remedy=remedy)
         self.drill.experiments[location] = orders[0]
         if orders[0].spec.members or orders[0].spec.action in {"stop", "stop-kubelet", "container-kill", "freeze"}:
             self._need_provider(step.cluster, f"the fault '{orders[0].title}'")
@@ -229,9 +224,8 @@ class StepValidation:
         elif source is None:
             raise UsageError("no earlier step takes this snapshot", value=restore.snapshot, allowed=self._snapshots)
         elif is_etcd and self.drill.cluster_name(source.cluster) != self.drill.cluster_name(step.cluster):
-            raise UsageError(
-                "an etcd snapshot can be restored only to its own cluster", remedy="take a snapshot of manifests"
-            )
+            problem = "an etcd snapshot can be restored only to its own cluster"
+            raise UsageError(problem, remedy="take a snapshot of manifests")
         if is_etcd and step.namespace:
             raise UsageError("a snapshot of etcd restores every namespace", remedy="take a snapshot of manifests")
 

@@ -93,9 +93,8 @@ class Validation(StepValidation):
         if ledger := self.drill.spec.ledger:
             exactly_one(ledger, "url", "api", "database", "failover", "store", "storage_class")
             if bool(ledger.storage_class) != bool(ledger.node):
-                raise UsageError(
-                    "`storage_class` and `node` need each other", remedy="name the node that the drill stops"
-                )
+                problem = "`storage_class` and `node` need each other"
+                raise UsageError(problem, remedy="name the node that the drill stops")
             if ledger.store:
                 ledger_stores.store_by_name(ledger.store)
             if ledger.name and not ledger.database:
@@ -164,9 +163,8 @@ class Validation(StepValidation):
         spec = self.drill.spec
         limit = promised if getattr(spec.objectives, name) is None else getattr(spec.objectives, name)
         if limit is None and name == "rpo" and spec.ledger and not self.problems:
-            raise UsageError(
-                "the ledger measures data loss, but the drill has no RPO", remedy="give an RPO, such as 0s"
-            )
+            problem = "the ledger measures data loss, but the drill has no RPO"
+            raise UsageError(problem, remedy="give an RPO, such as 0s")
         if limit is None or limit == "excluded":
             return
         if promised is not None and limit > promised:

@@ -60,9 +60,8 @@ def select(
     try:
         names = engine.parameters(definition, cluster)
     except (AttributeError, LookupError, TypeError) as error:
-        raise UsageError(
-            "the workflow has a missing field or one of the wrong type", remedy="run k8sha lint"
-        ) from error
+        problem = "the workflow has a missing field or one of the wrong type"
+        raise UsageError(problem, remedy="run k8sha lint") from error
     for name in parameters:
         if names is not None and name not in names:
             raise UsageError("the workflow has no such parameter", value=name, allowed=sorted(names))

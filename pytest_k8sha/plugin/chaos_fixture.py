@@ -130,25 +130,20 @@ class Chaos:
         """Raises `UsageError` if the marker needs a probe and the test passes none, one without an objective, or one
         whose rate is too low."""
         if probe is None and (self.wanted.abort is not None or self.wanted.objective is not None):
-            raise UsageError(
-                "an objective and an abort condition need a probe", remedy="chaos.run(probe), or chaos.running(probe)"
-            )
+            problem = "an objective and an abort condition need a probe"
+            raise UsageError(problem, remedy="chaos.run(probe), or chaos.running(probe)")
         if probe is not None and probe.objective is None and self.wanted.objective is not None:
-            raise UsageError(
-                "the marker has an objective, and the probe has none",
-                value=self.wanted.objective,
-                remedy="create the probe with the fixture `availability`, which uses the objective of the marker",
-            )
+            problem = "the marker has an objective, and the probe has none"
+            remedy = "create the probe with the fixture `availability`, which uses the objective of the marker"
+            raise UsageError(problem, value=self.wanted.objective, remedy=remedy)
         if probe is not None and self.wanted.abort is not None:
             self.wanted.abort.fit(probe.rate)
 
     def _selected(self, orders: tuple[ExperimentSpec, ...]) -> tuple[ExperimentSpec, ...]:
         selected = orders or self.wanted.orders
         if not selected:
-            raise UsageError(
-                "no experiment is given",
-                remedy='@pytest.mark.chaos("partition.yaml", objective="downtime <= 5s"), or chaos.run(probe, order)',
-            )
+            remedy = '@pytest.mark.chaos("partition.yaml", objective="downtime <= 5s"), or chaos.run(probe, order)'
+            raise UsageError("no experiment is given", remedy=remedy)
         return selected
 
 

@@ -33,9 +33,8 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 def fresh_namespace(session: Session, cluster: Cluster, item: Any) -> Iterator[str]:
     """Yields a namespace for one test. Raises `NotEvaluated` if the impact ceiling does not allow one."""
     if cluster.ceiling < Impact.EXERCISE:
-        raise NotEvaluated(
-            f"needs a namespace of its own, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
-        )
+        problem = f"needs a namespace of its own, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
+        raise NotEvaluated(problem)
     name = cluster.create_namespace("k8sha-test")
     case = case_of(item) if item else None
     if case and case.cluster in {"", cluster.name}:

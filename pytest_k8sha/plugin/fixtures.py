@@ -44,11 +44,9 @@ def _k8sha_target(request: pytest.FixtureRequest, _k8sha: Session) -> str:
         return _k8sha.names[0]
     from pytest_k8sha.core.errors import UsageError
 
-    raise UsageError(
-        "a test that requests `cluster` by getfixturevalue cannot run on several clusters",
-        value=", ".join(_k8sha.names),
-        remedy="take `cluster` as an argument of the test, or use `fleet`",
-    )
+    problem = "a test that requests `cluster` by getfixturevalue cannot run on several clusters"
+    remedy = "take `cluster` as an argument of the test, or use `fleet`"
+    raise UsageError(problem, value=", ".join(_k8sha.names), remedy=remedy)
 
 
 @pytest.fixture(scope="session")
@@ -103,10 +101,8 @@ def failover(_k8sha: Session, fleet: Fleet, tmp_path_factory: pytest.TempPathFac
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
 
     if _k8sha.failover_plan is None:
-        raise NotEvaluated(
-            "no failover plan is specified",
-            remedy="--k8sha-failover FILE; see `k8sha schema failover`, or try `k8sha failover example`",
-        )
+        remedy = "--k8sha-failover FILE; see `k8sha schema failover`, or try `k8sha failover example`"
+        raise NotEvaluated("no failover plan is specified", remedy=remedy)
     return DrillEnvironment.open(fleet, _k8sha.failover_plan, tmp_path_factory.mktemp("failover"))
 
 

@@ -264,11 +264,8 @@ class Options:
             clusters, fleet = list(config.getini("k8sha_clusters")), config.getini("k8sha_fleet")
             base = config.inipath.parent if config.inipath else base
         if clusters and fleet:
-            raise UsageError(
-                "--k8sha-cluster and --k8sha-fleet are mutually exclusive",
-                value=fleet,
-                remedy="put all clusters into the fleet file",
-            )
+            problem = "--k8sha-cluster and --k8sha-fleet are mutually exclusive"
+            raise UsageError(problem, value=fleet, remedy="put all clusters into the fleet file")
         read_goals(option.k8sha_goal or config.getini("k8sha_goals"))  # raises before a cluster is touched
         impact = option.k8sha_impact or config.getini("k8sha_impact")
         out = config.invocation_params.dir / option.k8sha_out if option.k8sha_out else None
@@ -306,9 +303,8 @@ def _label_keys(keys: list[str]) -> tuple[str, ...]:
 
     for key in keys:
         if not LABEL_KEY.fullmatch(key):
-            raise UsageError(
-                "the team label is not a label key", value=key, remedy="give a key such as example.com/team"
-            )
+            remedy = "give a key such as example.com/team"
+            raise UsageError("the team label is not a label key", value=key, remedy=remedy)
     return tuple(keys)
 
 

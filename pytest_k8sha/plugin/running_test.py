@@ -114,11 +114,8 @@ class ClusterInTest:
         foreign = [name for name in namespaces if name != namespace and not self.cluster.guard.owns(name)]
         disrupts = any(check.spec.impact is Impact.DISRUPT for check in checks)
         if foreign and disrupts:
-            raise UsageError(
-                "the check would disrupt every workload of a namespace that this run did not create",
-                value=foreign[0],
-                remedy="pass namespace=… if that is intended",
-            )
+            problem = "the check would disrupt every workload of a namespace that this run did not create"
+            raise UsageError(problem, value=foreign[0], remedy="pass namespace=… if that is intended")
         objects = self.cluster.applied_objects.take([*namespaces, *self._namespaces()])
         not_ready = await_ready(self.cluster, filter(is_workload, objects), START if disrupts else CHECK_START)
         if objects and set(ids) & set(DATABASE_CHECKS):
@@ -152,7 +149,6 @@ class ClusterInTest:
                 remedy=f'raise its ceiling, or skip the test on it with the marker k8sha_impact("{impact}")',
             )
         if impact is Impact.DISRUPT and self.session.role == "worker" and needs_of(self._request.node).impact != impact:
-            raise UsageError(
-                f"`{action}` would disrupt the tests that other workers run on cluster {cluster.name}",
-                remedy='@pytest.mark.k8sha_impact("disrupt") gives the test exclusive use of the cluster',
-            )
+            problem = f"`{action}` would disrupt the tests that other workers run on cluster {cluster.name}"
+            remedy = '@pytest.mark.k8sha_impact("disrupt") gives the test exclusive use of the cluster'
+            raise UsageError(problem, remedy=remedy)

@@ -205,11 +205,9 @@ class Session:
             hash_chain.refuse_busy(record)
             existing = hash_chain.read(record)
             if existing.problems:
-                raise UsageError(
-                    f"the record cannot be continued: {existing.problems[0]}",
-                    value=str(record),
-                    remedy="write to a new file; `k8sha report` can merge both records",
-                )
+                problem = f"the record cannot be continued: {existing.problems[0]}"
+                remedy = "write to a new file; `k8sha report` can merge both records"
+                raise UsageError(problem, value=str(record), remedy=remedy)
 
     @cached_property
     def progress(self) -> Progress:

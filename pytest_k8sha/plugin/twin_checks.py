@@ -61,10 +61,8 @@ def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> E
         return None
     allowed_checks.require(check, name)
     if check.startswith("TEN-") and any(order["model"] != "existing" for order in session.readiness(name).tenants):
-        raise NotEvaluated(
-            f"cluster {name} is a twin: tenants that the run creates say nothing about the source",
-            remedy="use tenants=existing:FILE, or omit tenants",
-        )
+        problem = f"cluster {name} is a twin: tenants that the run creates say nothing about the source"
+        raise NotEvaluated(problem, remedy="use tenants=existing:FILE, or omit tenants")
     from pytest_k8sha.suites.twin.evaluation import Evaluation
 
     evaluation = Evaluation(session.cluster(name), check, judge)

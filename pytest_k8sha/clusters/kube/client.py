@@ -227,10 +227,8 @@ class Client:
         from pytest_k8sha.clusters.kube.stream import Stream
 
         if self.impersonates:
-            raise Inconclusive(
-                f"{path} cannot be opened as {self.who}: impersonation is not supported for WebSockets",
-                remedy="use the identity's own certificate or token",
-            )
+            problem = f"{path} cannot be opened as {self.who}: impersonation is not supported for WebSockets"
+            raise Inconclusive(problem, remedy="use the identity's own certificate or token")
         self.guard.admit("GET", path, query, None)
         configuration = self._make().configuration
         headers = {s["key"]: s["value"] for s in configuration.auth_settings().values() if s.get("value")}

@@ -128,10 +128,8 @@ def _connected(configuration: Configuration, **attributes: Any) -> ApiClient:
     try:
         client = ApiClient(configuration=configuration)
     except (ImportError, AssertionError) as error:
-        raise EnvironmentFailure(
-            f"the proxy {parts.scheme}://{parts.hostname} cannot be used ({error})",
-            remedy="pip install PySocks 'kubernetes>=37'",
-        ) from error
+        problem = f"the proxy {parts.scheme}://{parts.hostname} cannot be used ({error})"
+        raise EnvironmentFailure(problem, remedy="pip install PySocks 'kubernetes>=37'") from error
     vars(client).update(attributes)
     return client
 

@@ -91,9 +91,8 @@ class IdToken:
                 answer = json.load(response)
         except HTTPError as error:
             detail = error.read(200).decode("utf-8", "replace")
-            raise EnvironmentFailure(
-                f"the id-token cannot be refreshed: {url} returned {error.code} {detail}", remedy=_REMEDY
-            ) from error
+            problem = f"the id-token cannot be refreshed: {url} returned {error.code} {detail}"
+            raise EnvironmentFailure(problem, remedy=_REMEDY) from error
         except (OSError, ValueError, HTTPException) as error:
             raise EnvironmentFailure(f"the id-token cannot be refreshed: {url} did not respond ({error})") from error
         if not isinstance(answer, dict):

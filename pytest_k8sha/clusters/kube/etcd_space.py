@@ -25,11 +25,9 @@ def fill(etcd: Etcd, member: int = 0) -> int:
     """Writes until etcd exceeds its space quota, and returns the MiB written. Raises `UsageError` for a large quota."""
     quota = etcd.quota(member)
     if not 0 < quota <= LARGEST:
-        raise UsageError(
-            "etcd can be filled only if its quota is small",
-            value=f"{quota / 2**20:.0f} MiB",
-            remedy="create the cluster with etcd-args=quota-backend-bytes=33554432",
-        )
+        problem = "etcd can be filled only if its quota is small"
+        remedy = "create the cluster with etcd-args=quota-backend-bytes=33554432"
+        raise UsageError(problem, value=f"{quota / 2**20:.0f} MiB", remedy=remedy)
     for written in range(2 * quota // _CHUNK_BYTES + 1):
         try:
             etcd.put(member, KEY, bytes(_CHUNK_BYTES), timeout=_TIMEOUT)

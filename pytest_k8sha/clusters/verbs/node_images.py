@@ -61,16 +61,12 @@ class NodeImages:
         """
         images = self._images()
         if images is None:
-            raise UsageError(
-                f"the provider {self._state.provider} cannot copy images to the nodes of {self._state.name}",
-                value=image,
-                remedy="push it to a registry that the nodes can reach, or use a cluster of the provider kind",
-            )
+            problem = f"the provider {self._state.provider} cannot copy images to the nodes of {self._state.name}"
+            remedy = "push it to a registry that the nodes can reach, or use a cluster of the provider kind"
+            raise UsageError(problem, value=image, remedy=remedy)
         if self._ceiling < Impact.EXERCISE:
-            raise ImpactRefused(
-                f"copying an image to the nodes has the impact exercise, above the ceiling of {self._state.name}",
-                value=str(self._ceiling),
-            )
+            problem = f"copying an image to the nodes has the impact exercise, above the ceiling of {self._state.name}"
+            raise ImpactRefused(problem, value=str(self._ceiling))
         if build:
             images.engine.build(image, build, timeout=BUILD)
         self._copy(images, image)

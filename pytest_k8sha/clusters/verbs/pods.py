@@ -29,10 +29,8 @@ def pods_of(client: Client, obj: Object) -> list[Object]:
         return [obj]
     selector = (obj.get("spec") or {}).get("selector")
     if not selector:
-        raise UsageError(
-            f"{ObjectRef.of(obj)} selects no pods",
-            remedy="name a pod, a Deployment, StatefulSet, DaemonSet, ReplicaSet, Job or Service",
-        )
+        remedy = "name a pod, a Deployment, StatefulSet, DaemonSet, ReplicaSet, Job or Service"
+        raise UsageError(f"{ObjectRef.of(obj)} selects no pods", remedy=remedy)
     by_expression = bool(set(selector) & {"matchLabels", "matchExpressions"})
     matches = selects if by_expression else covers
     pods = client.resource("v1", "Pod").list(obj["metadata"]["namespace"])

@@ -35,7 +35,5 @@ def run(
         if path:
             return processes.run([path, *command[1:]], stdin=stdin, env=env, timeout=timeout)
     names = [str(command[0]) for command in commands]
-    raise ProgramUnavailable(
-        f"{need} needs the program {' or '.join(names)}, and none is on PATH",
-        remedy=f"install it: {', '.join(PAGES[name] for name in names)}",
-    )
+    problem = f"{need} needs the program {' or '.join(names)}, and none is on PATH"
+    raise ProgramUnavailable(problem, remedy=f"install it: {', '.join(PAGES[name] for name in names)}")

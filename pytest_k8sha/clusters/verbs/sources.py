@@ -71,9 +71,8 @@ def read(
 def _texts(values: Mapping[str, Any] | None) -> dict[str, str]:
     structured = [name for name, value in (values or {}).items() if not isinstance(value, (str, int, float))]
     if structured:
-        raise UsageError(
-            "the value of a manifest placeholder must be a string or a number", value=", ".join(structured)
-        )
+        problem = "the value of a manifest placeholder must be a string or a number"
+        raise UsageError(problem, value=", ".join(structured))
     return {name: str(value) for name, value in (values or {}).items()}
 
 

@@ -97,10 +97,8 @@ class Verbs:
     def require_real_pods(self, verb: str) -> None:
         """Raises `NodesSimulated` where no pod runs."""
         if self.capabilities.missing(["nodes:real"]):
-            raise NodesSimulated(
-                f"`{verb}` needs pods that run, and the nodes of cluster {self.name} are simulated",
-                remedy=simulated_nodes.REMEDY,
-            )
+            problem = f"`{verb}` needs pods that run, and the nodes of cluster {self.name} are simulated"
+            raise NodesSimulated(problem, remedy=simulated_nodes.REMEDY)
 
     def kubectl(self, *arguments: str, namespace: str = "", stdin: bytes | None = None, timeout: float = 60.0) -> Any:
         """Runs `kubectl` with a command line or with separate arguments: ``cluster.kubectl("get pods -l app=shop")``.

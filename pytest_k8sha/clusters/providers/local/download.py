@@ -123,10 +123,9 @@ def fetch(release: Release, target: Path, progress: Progress) -> None:
     actual = _digest(part)
     if actual != published:
         part.unlink()
-        raise ChecksumMismatch(
-            f"{release.url} has the SHA-256 {actual}, and {published} was published; it was removed",
-            remedy="try again; if the problem persists, ask the administrator of the mirror or proxy",
-        )
+        problem = f"{release.url} has the SHA-256 {actual}, and {published} was published; it was removed"
+        remedy = "try again; if the problem persists, ask the administrator of the mirror or proxy"
+        raise ChecksumMismatch(problem, remedy=remedy)
     if release.member:
         _unpack(part, release.member)
     part.chmod(0o755)
@@ -223,19 +222,16 @@ def _copy(source: IO[bytes], file: IO[bytes], pace: ProgressReporter, before: in
 
 def _request(url: str, headers: dict[str, str] | None = None) -> urllib.request.Request:
     if not url.startswith(("https://", "http://")):
-        raise EnvironmentFailure(
-            "this is not a valid download URL", value=url, remedy="write K8SHA_MIRROR as https://HOST/PATH"
-        )
+        remedy = "write K8SHA_MIRROR as https://HOST/PATH"
+        raise EnvironmentFailure("this is not a valid download URL", value=url, remedy=remedy)
     return urllib.request.Request(url, headers=headers or {})  # noqa: S310 - only http and https come here
 
 
 def _check_room(path: Path, size: int) -> None:
     free = shutil.disk_usage(path.parent).free
     if free < size + _SPARE:
-        raise EnvironmentFailure(
-            f"{path.parent} has {free >> 20} MiB free, and {path.name} needs {(size + _SPARE) >> 20}",
-            remedy="free up disk space, or set K8SHA_CACHE to another folder",
-        )
+        problem = f"{path.parent} has {free >> 20} MiB free, and {path.name} needs {(size + _SPARE) >> 20}"
+        raise EnvironmentFailure(problem, remedy="free up disk space, or set K8SHA_CACHE to another folder")
 
 
 def _digest(path: Path) -> str:

@@ -119,9 +119,8 @@ class Links:
             return [direction for pair, direction in self._peers.items() if member in pair]
         if component == SERVER:
             return list(self._stores[member])
-        raise UsageError(
-            "the traffic of this component cannot be cut or delayed", value=component, allowed=[STORE, SERVER]
-        )
+        problem = "the traffic of this component cannot be cut or delayed"
+        raise UsageError(problem, value=component, allowed=[STORE, SERVER])
 
     # --- connections -------------------------------------------------------------------------------------------------
 

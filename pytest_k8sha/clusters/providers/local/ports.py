@@ -74,10 +74,8 @@ def reserve(folder: Path, count: int, *, first: int = 0) -> Hold:
         hold.release()
         raise
     hold.release()
-    raise EnvironmentFailure(
-        f"fewer than the required {count} ports are free from {FIRST} to {LAST}",
-        remedy="stop some of the clusters that `k8sha status` lists",
-    )
+    problem = f"fewer than the required {count} ports are free from {FIRST} to {LAST}"
+    raise EnvironmentFailure(problem, remedy="stop some of the clusters that `k8sha status` lists")
 
 
 def _candidates(folder: Path) -> list[int]:

@@ -80,10 +80,9 @@ class ProgramSources:
                 notes.append(str(error))
                 if source is not sources[-1]:
                     self.progress(f"{family}: {source.name} failed, trying the next source: {error}")
-        raise ProgramUnavailable(
-            f"{family} ({', '.join(family.programs)}) was not found: {'; '.join(notes)}",
-            remedy="set K8SHA_BIN_DIR to a folder that contains it, set K8SHA_MIRROR to a mirror, or install Go",
-        )
+        problem = f"{family} ({', '.join(family.programs)}) was not found: {'; '.join(notes)}"
+        remedy = "set K8SHA_BIN_DIR to a folder that contains it, set K8SHA_MIRROR to a mirror, or install Go"
+        raise ProgramUnavailable(problem, remedy=remedy)
 
     def folder(self, family: Family) -> Path:
         """Where the cache keeps the family's programs in its version."""

@@ -167,9 +167,8 @@ class Finder:
             if folder is None:
                 continue
             if not folder.is_dir():
-                raise ProgramUnavailable(
-                    f"{variable} is not a folder", value=str(folder), remedy=f"correct {variable}, or unset it"
-                )
+                remedy = f"correct {variable}, or unset it"
+                raise ProgramUnavailable(f"{variable} is not a folder", value=str(folder), remedy=remedy)
             if (folder / name).exists():
                 yield folder / name, variable, True
             else:

@@ -98,9 +98,8 @@ class LocalProvider:
             hold.release()
             _clean(request.place)
             if isinstance(error, (StartFailed, WaitTimeout, SupervisorGone)):
-                raise StartFailed(
-                    f"the cluster {request.name} did not start: {error}", logs=logs, remedy=_remedy(logs)
-                ) from error
+                problem = f"the cluster {request.name} did not start: {error}"
+                raise StartFailed(problem, logs=logs, remedy=_remedy(logs)) from error
             raise
         numbers = hold.ports
         hold.let_go()
@@ -380,10 +379,8 @@ def _clean(cluster_folder: Path) -> None:
 def _check_space(folder: Path) -> None:
     free = shutil.disk_usage(folder).free
     if free < _FREE_BYTES:
-        raise EnvironmentFailure(
-            f"{folder} has {free // 2**20} MiB free, and a cluster needs {_FREE_BYTES // 2**20}",
-            remedy="free up disk space, or set K8SHA_STATE to another folder",
-        )
+        problem = f"{folder} has {free // 2**20} MiB free, and a cluster needs {_FREE_BYTES // 2**20}"
+        raise EnvironmentFailure(problem, remedy="free up disk space, or set K8SHA_STATE to another folder")
 
 
 def _tails(folder: Path) -> dict[Path, str]:

@@ -350,10 +350,8 @@ class Supervisor:
 
     def _change_link(self, op: str, order: dict[str, Any]) -> None:
         if self._links is None:
-            raise UsageError(
-                "traffic between the members of this cluster is not proxied",
-                remedy="create the cluster with links=true",
-            )
+            problem = "traffic between the members of this cluster is not proxied"
+            raise UsageError(problem, remedy="create the cluster with links=true")
         match op:
             case "cut":
                 self._links.cut(order["component"], order["member"])

@@ -38,10 +38,9 @@ def restore(snapshot: ClusterSnapshot) -> bool:
         snapshot.unread |= facts["unread"]
         snapshot.notes += facts["notes"]
     except (ValueError, TypeError, KeyError) as error:
-        raise EnvironmentFailure(
-            f"namespace {NAMESPACE} has an invalid annotation {ANNOTATION}",
-            remedy="create the twin again, or remove the annotation if the cluster is not a twin",
-        ) from error
+        problem = f"namespace {NAMESPACE} has an invalid annotation {ANNOTATION}"
+        remedy = "create the twin again, or remove the annotation if the cluster is not a twin"
+        raise EnvironmentFailure(problem, remedy=remedy) from error
     for resource in snapshot.unread:
         snapshot.objects.pop(resource, None)
     return True

@@ -61,10 +61,8 @@ class TwinProvider(LocalProvider):
         from pytest_k8sha.clusters.providers.twin import snapshot_file
 
         if options.snapshot and (argument or options.kubeconfig):
-            raise UsageError(
-                "a twin copies either a context or a snapshot file",
-                remedy="write NAME=twin:CONTEXT or NAME=twin,snapshot=FILE",
-            )
+            remedy = "write NAME=twin:CONTEXT or NAME=twin,snapshot=FILE"
+            raise UsageError("a twin copies either a context or a snapshot file", remedy=remedy)
         if options.snapshot:
             snapshot_file.check_header(Path(options.snapshot))
 

@@ -154,9 +154,8 @@ def _open(path: Path) -> Iterator[_Parser]:
             try:
                 yield parser
             except (ValueError, RecursionError) as error:
-                raise UsageError(
-                    f"{path}:{parser.line}: not a valid snapshot: {_cause(error)}", remedy=remedy
-                ) from None
+                problem = f"{path}:{parser.line}: not a valid snapshot: {_cause(error)}"
+                raise UsageError(problem, remedy=remedy) from None
     except OSError as error:
         raise UsageError(f"the snapshot cannot be read ({error.strerror})", value=str(path), remedy=remedy) from error
 
