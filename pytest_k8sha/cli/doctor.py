@@ -103,8 +103,8 @@ def _python() -> Iterator[Item]:
     if system.startswith("linux"):
         yield Item("python", "system", GOOD, system)
     elif system == "darwin":
-        seen = "macOS: the processes of a killed run keep running until `k8sha recover`"
-        yield Item("python", "system", WARNING, seen)
+        description = "macOS: the processes of a killed run keep running until `k8sha recover`"
+        yield Item("python", "system", WARNING, description)
     else:
         yield Item("python", "system", BAD, f"{system}: the local provider needs Linux or macOS", "use Linux or WSL")
 
@@ -136,13 +136,13 @@ def _programs(settings: Settings) -> Iterator[Item]:
     if go:
         yield Item("programs", "go", GOOD, go)
     else:
-        seen = "not installed; needed only to build programs"
+        description = "not installed; needed only to build programs"
         remedy = "install Go, or set K8SHA_BIN_DIR to a folder with the programs" if missing else ""
-        yield Item("programs", "go", WARNING if missing else GOOD, seen, remedy)
+        yield Item("programs", "go", WARNING if missing else GOOD, description, remedy)
     free = _free(settings.cache)
     if missing and free is not None and free < BUILD_MIB:
-        seen = f"{free} MiB free for {settings.cache}"
-        yield Item("programs", "room to build", WARNING, seen, f"a build needs {BUILD_MIB} MiB")
+        description = f"{free} MiB free for {settings.cache}"
+        yield Item("programs", "room to build", WARNING, description, f"a build needs {BUILD_MIB} MiB")
 
 
 def _snapshot_tools(finder: Finder) -> Item:
