@@ -279,7 +279,9 @@ class _Recovery:
         parallel_map(lambda entry: self._do(_named(entry), partial(self._undo, state, entry)), waiting, workers=8)
 
     def _handler(self, entry: journal.Entry) -> Way | OutOfClusterUndo | None:
-        return (self.ways or {}).get(str(way.get("of"))) if (way := entry.data.get("way")) else None
+        way = entry.data.get("way")
+        # Testing the truth of the mapping would import the handlers of all systems, of which one may be broken.
+        return self.ways.get(str(way.get("of"))) if way and self.ways is not None else None
 
     def _undo_outside_cluster(self, entry: journal.Entry, undo: OutOfClusterUndo, *, cluster_gone: bool) -> None:
         """Undoes a fault outside of its cluster. With ``cluster_gone`` a failed undo names the folder to delete."""

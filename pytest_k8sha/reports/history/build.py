@@ -118,9 +118,7 @@ def _require(option: str, values: Sequence[str], allowed: set[str]) -> None:
 
 
 def _add_drills(sources: Sources, collector: Collector) -> None:
-    folders = grouped(
-        (path.parent, path) for path in sources.drills
-    )  # a resumed drill has several records  # a resumed drill has several records
+    folders = grouped((path.parent, path) for path in sources.drills)  # a resumed drill has several records
     for folder, paths in folders.items():
         try:
             for drill in drill_record.load(*paths):

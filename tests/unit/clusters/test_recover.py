@@ -209,6 +209,23 @@ def test_a_cluster_that_was_cut_off_is_reached_again(tmp_path: Path) -> None:
     assert remains.startswith("fault on a label of cluster east")
 
 
+def test_a_fault_is_undone_although_the_handlers_of_a_system_cannot_be_loaded(tmp_path: Path) -> None:
+    class WithBrokenSystem(dict):
+        def __len__(self):
+            raise ImportError("a broken system")
+
+    settings = settings_in(tmp_path)
+    place = settings.runs / "r1" / "clusters" / "east"
+    place.mkdir(parents=True)
+    ClusterState("east", "context", str(place), str(kubeconfig(place / "config", "http://127.0.0.1:9")), "c").save()
+    journal = Journal(settings.runs / "r1" / "journal.jsonl", run="r1", label="me", owner=DEAD)
+    way = {"of": ACTION, "action": ["touch", "done"], "folder": str(tmp_path)}
+    journal.intent("fault", cluster="east", uid="u", on="the path", undo=[], way=way)
+    journal.close(clean=False)
+    recover(settings, Registry(), quiet, ways=WithBrokenSystem({ACTION: WAYS[ACTION]}))
+    assert (tmp_path / "done").exists()
+
+
 @pytest.mark.parametrize(
     ("lost", "said"), [(False, "unknown provider"), (True, "no cluster is described by")], ids=["plugin", "lost"]
 )
