@@ -107,7 +107,7 @@ def _ignored_failures(script: Script, name: str) -> Iterator[Finding]:
         matters = arguments & _CHANGES if command.program == "kubectl" else command.has_flag("f", "--fail")
         is_tested = command.keyword or command.operator != ";" or any(k == "$(" for k, _ in command.blocks)
         is_tested = is_tested or bool(command.end and (command.end.keyword or command.end.operator != ";"))
-        if not is_tested and (verifies or matters):
+        if not is_tested and (verifies or matters) and not may_be_on(script, command, "e", "errexit"):
             message = f"template {name} succeeds even if {command.program} fails, because its script ends with echo"
             severity: Severity = "error" if verifies else "warning"
             yield CANNOT_FAIL.failed("ignored-failure", script.at(command), message, CANNOT_FAIL.remedy, severity)

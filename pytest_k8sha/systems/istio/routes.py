@@ -58,8 +58,8 @@ def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
             continue
         home = namespace if home in {"", "."} else home
         if gateway := mesh.scope.by_name(NETWORKING, "Gateway", home).get(name):
-            yield from _served(hosts, gateway, at / "gateways" / index)
-            yield from _claims_without_token(obj, gateway, mesh)
+            yield from _served(hosts, gateway, at / "gateways" / index, is_cluster=mesh.is_cluster)
+            yield from () if mesh.is_cluster else _claims_without_token(obj, gateway, mesh)
         elif mesh.is_cluster:
             message, remedy = f"Gateway {home}/{name} does not exist", "create it, or refer to it as NAMESPACE/NAME"
             yield NEVER_MATCHES.failed(f"no-gateway:{name}", at / "gateways" / index, message, remedy)
@@ -72,7 +72,7 @@ def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
             yield NEVER_MATCHES.failed(f"mesh-only:{host}", at / "hosts", message, remedy, "warning")
 
 
-def _served(hosts: list[str], gateway: Object, at: FieldPath) -> Iterator[Finding]:
+def _served(hosts: list[str], gateway: Object, at: FieldPath, *, is_cluster: bool) -> Iterator[Finding]:
     """A host of a server, in the form NAMESPACE/HOST, accepts only the VirtualServices of that namespace."""
     home, name, namespace = namespace_of(gateway), name_of(gateway), namespace_of(at.obj)
     served = [host.rpartition("/") for server in spec_of(gateway).get("servers") or [] for host in server["hosts"]]
@@ -87,7 +87,8 @@ def _served(hosts: list[str], gateway: Object, at: FieldPath) -> Iterator[Findin
     elif not owners & {"*", namespace}:
         message = f"Gateway {home}/{name} accepts routes for its hosts only from {', '.join(sorted(owners))}"
         remedy = f"add {namespace}/{hosts[0]} to the hosts of the Gateway's server"
-        severity: Severity = "warning" if namespace == "default" else "error"  # it may be applied to another one
+        # A manifest without a namespace may be applied to any.
+        severity: Severity = "warning" if namespace == "default" and not is_cluster else "error"
         yield NEVER_MATCHES.failed(f"namespace-not-served:{name}", at, message, remedy, severity)
     elif not exported_to(at.obj) & {"*", home}:
         message = f"it is not exported to {home}, so the pods of Gateway {name} ignore it if they run there"

@@ -23,8 +23,8 @@ HOME = "/var/lib/postgresql"
 
 
 def _data_directory(server: Container) -> str | None:
-    if setting(server, "config_file") and server.unseen_mounts:
-        return None
+    if server.unseen_mounts and (setting(server, "config_file") or setting(server, "D")):
+        return None  # a configuration file there may set data_directory
     if option := setting(server, "data_directory") or setting(server, "D"):
         return option.value
     if re.search(r"data.directory| -D", server.text):

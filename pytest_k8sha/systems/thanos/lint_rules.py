@@ -77,7 +77,7 @@ def _mistakes(container: Container) -> Iterator[Finding]:
         remedy = "add --alertmanagers.url, unless it has only recording rules"
         yield INCOMPLETE.failed("no-alertmanager", at, message, remedy, "note")
     for flag in flags if command in {"rule", "receive"} else ():
-        if flag.name == "label" and not re.fullmatch(r'[^=]+=(".*"|`.*`|\$\(.*)|\$\(.*', flag.value):
+        if flag.name == "label" and not re.fullmatch(r'[^=]+=(".*"|`.*`|\$.*)|\$.*', flag.value):
             message, remedy = "the value of --label is not in double quotes", 'write --label=NAME="VALUE"'
             yield DOES_NOT_START.failed("label-not-quoted", flag.at, message, remedy)
 

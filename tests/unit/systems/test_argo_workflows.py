@@ -65,6 +65,7 @@ def codes(text):
         WORKFLOW,
         {"        set -e\n": "", "command: [sh]": "command: [sh, -e]"},
         {"        set -e\n": "", "        echo repaired\n": ""},
+        {"echo repaired": "sh -c 'echo repaired'"},
         {"parameters.namespace": "parameters.from-the-caller"},
         {"  templates:\n": STEPS % "templateRef: {name: elsewhere, template: page}"},
     ],

@@ -109,6 +109,11 @@ def test_a_data_directory(image: str, args: list[str], texts: dict[str, str], cl
     assert codes(*server(image, args, claim, texts)) == expected
 
 
+def test_a_configuration_that_is_not_in_the_manifests_may_move_the_data_directory() -> None:
+    objects = server("postgres:17", ["-D", "/etc/pg"], "/data", {"/etc/pg/postgresql.conf": ""})
+    assert codes(*(obj for obj in objects if obj["kind"] != "ConfigMap")) == []
+
+
 @pytest.mark.parametrize(("line", "expected"), [("appendonly yes", ["no-replication"]), ("replicaof a 6379", [])])
 def test_replication_in_a_configuration_file(line: str, expected: list[str]) -> None:
     assert codes(*server("redis:7", ["redis-server", "/a/a.conf"], "/data", {"/a/a.conf": line}, 3)) == expected

@@ -41,6 +41,7 @@ def workload(line: str, tag: str = "v0.41.0", replicas: int = 1, name: str = "th
         "query --endpoint.sd-config-file=endpoints.yml",
         "store @flags.txt",
         'receive --label=replica="$(NAME)"',
+        "receive --label=$LABEL",
         "rule --query=a:1 --alertmanagers.config-file=a.yml",
         f"compact -w {BUCKET} --retention.resolution-raw=0d --retention.resolution-5m=30d",
         f"compact -w {BUCKET} --retention.resolution-raw=1d --downsampling.disable",
