@@ -19,7 +19,7 @@ CUTS_OFF_SYSTEM = Rule(
     "warning",
     "A cluster-wide default deny that includes kube-system",
     "DNS and other add-ons can no longer reach the API server, or be reached.",
-    "exclude kube-system and the namespaces of the add-ons from the policy, or allow their traffic first",
+    "exclude kube-system and the namespaces of the add-ons from the pods that the policy selects",
 )
 _GROUP = "policy.networking.k8s.io"
 _KINDS = [(_GROUP, kind) for kind in ("AdminNetworkPolicy", "BaselineAdminNetworkPolicy", "ClusterNetworkPolicy")]

@@ -14,6 +14,10 @@ assumed:
     is: ResourcesUpToDate
     at: pkg/apis/application/v1alpha1/applicationset_types.go
     says: the condition of an ApplicationSet whose Applications were all generated
+  source_namespaces:
+    is: sourceNamespaces
+    at: https://github.com/argoproj/argo-cd/blob/37ee0097cf851bc2dd7665fc081bbce61a7e836e/pkg/apis/application/v1alpha1/app_project_types.go
+    says: a project admits an Application outside the controller's namespace only if this field matches
 not_judged:
 - the parameters of generators other than list and clusters
 - Applications that no ApplicationSet generates, and the status of Argo CD before 2.12

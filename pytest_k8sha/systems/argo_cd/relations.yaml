@@ -1,22 +1,20 @@
-Application.argoproj.io:
+# Argo CD reads projects only in its own namespace, which is usually one of these two.
+Application.argoproj.io ApplicationSet.argoproj.io:
   references:
-  - at: spec.project
-    to: AppProject.argoproj.io
+  - at: "{[metadata.namespace=argocd],[metadata.namespace=openshift-gitops]}.spec{,.template.spec}.project"
+    to: &project AppProject.argoproj.io
+    built_in: [default]
+    effect: &refused Argo CD syncs nothing for it
+  - at: "[!metadata.namespace=argocd][!metadata.namespace=openshift-gitops].spec{,.template.spec}.project"
+    to: *project
     any_namespace: true
     built_in: [default]
     admitted_by: spec.sourceNamespaces[]
-    effect: Argo CD refuses to sync it
+    effect: *refused
   limits:
-  - at: spec.syncPolicy.retry.backoff
+  - at: spec{,.template.spec}.syncPolicy.retry.backoff
     less: duration
     than: maxDuration
     or_equal: true
+    defaults: [5s, 3m]
     effect: every retry waits for maxDuration
-ApplicationSet.argoproj.io:
-  references:
-  - at: spec.template.spec.project
-    to: AppProject.argoproj.io
-    any_namespace: true
-    built_in: [default]
-    admitted_by: spec.sourceNamespaces[]
-    effect: Argo CD refuses its Applications

@@ -49,6 +49,10 @@ assumed:
     is: calico-typha
     at: https://github.com/projectcalico/calico/blob/v3.32.1/typha/pkg/discovery/discovery.go
     says: the name of the Service port through which the agents find Typha
+  global_default_deny:
+    is: GlobalNetworkPolicy
+    at: https://docs.tigera.io/calico-cloud/network-policy/default-deny
+    says: a default deny applies to every namespace, and should leave out the pods of the system
 not_judged:
 - the trial for the loss of a Typha replica was not run against the real program
 - a cluster without the CRDs of `crd.projectcalico.org`, such as one that stores Calico's data in etcd

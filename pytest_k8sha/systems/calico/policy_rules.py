@@ -55,9 +55,12 @@ def default_deny(policy: Object, scope: Scope) -> Iterator[Finding]:
     spec = policy.get("spec") or {}
     if not _selects_system(policy) or spec.get("preDNAT") or spec.get("doNotTrack") or has_system_policy(scope):
         return
+    tiers = {tier["metadata"]["name"]: tier for group in GROUPS for tier in scope.anywhere(group, "Tier")}
+    if value_at(tiers.get(spec.get("tier"), {}), "spec.defaultAction") == "Pass":
+        return
     policies = [other for group in GROUPS for kind in KINDS for other in scope.anywhere(group, kind)]
     exempting = [other for other in policies if _selects_system(other) or "kube-system" in str(other)]
-    for direction in map(str.lower, spec.get("types") or ["Egress" if spec.get("egress") else "Ingress"]):
+    for direction in map(str.lower, spec.get("types") or [*filter(spec.get, ("ingress", "egress"))] or ["ingress"]):
         rules = [rule for other in exempting for rule in value_at(other, f"spec.{direction}") or ()]
         if not any(rule.get("action") in {"Allow", "Pass"} for rule in rules):
             yield denies_system(FieldPath(policy, ("spec", "selector")), direction)

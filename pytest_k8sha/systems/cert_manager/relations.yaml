@@ -6,8 +6,9 @@ Certificate.cert-manager.io:
   claims:
   - {at: spec.secretName, resource: "the Secret {name}", effect: only one of the certificates is stored}
   limits:
-  - {at: spec, less: renewBefore, than: duration, defaults: [null, 2160h], severity: error, effect: &refused cert-manager refuses it}
+  - {at: "spec[secretName]", less: renewBefore, than: duration, defaults: [null, 2160h], severity: error, effect: &refused cert-manager refuses it}
   - {at: spec, less: 1h, than: duration, or_equal: true, severity: error, effect: *refused}
+  - {at: spec, less: 5m, than: renewBefore, or_equal: true, severity: error, effect: *refused}
 Issuer.cert-manager.io:
   references:
   - {at: spec.ca.secretName, to: Secret, effect: *none}
@@ -16,7 +17,7 @@ Issuer.cert-manager.io:
     effect: *none
 Ingress.networking.k8s.io Gateway.gateway.networking.k8s.io:
   references:
-  - at: metadata.annotations[!'cert-manager.io/issuer-kind'].'cert-manager.io/issuer'
+  - at: metadata.annotations[!'cert-manager.io/issuer-kind'][!'cert-manager.io/issuer-group'].'cert-manager.io/issuer'
     to: Issuer.cert-manager.io
     confused_with: ClusterIssuer.cert-manager.io
     effect: *none

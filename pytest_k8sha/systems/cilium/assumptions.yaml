@@ -52,6 +52,10 @@ assumed:
     is: [service.cilium.io/global, service.cilium.io/shared, service.cilium.io/affinity]
     at: https://github.com/cilium/cilium/blob/main/pkg/annotation/k8s.go
     says: the last two are ignored unless the first is true
+  deny_rules:
+    is: [ingressDeny, egressDeny]
+    at: https://docs.cilium.io/en/latest/security/policy/deny/
+    says: take precedence over every rule that allows
 not_judged:
 - cluster mesh was not run, so it is supported for manifests and state only
 - layer 7 policies were not run, because the tests have no Envoy

@@ -118,7 +118,8 @@ def default_deny(policy: Object, scope: Scope) -> Iterator[Finding]:
     exempting = [s for s, p in specs if (p["kind"] == KINDS[1] and _selects_all(s)) or "kube-system" in str(p)]
     for spec, at in _specs(policy):
         for direction, peers in (("ingress", "fromEntities"), ("egress", "toEntities")):
-            denied = {entity for rule in spec.get(f"{direction}Deny") or () for entity in rule.get(peers) or ()}
+            on_all_ports = [rule for rule in spec.get(f"{direction}Deny") or () if not {"toPorts", "icmps"} & {*rule}]
+            denied = {entity for rule in on_all_ports for entity in rule.get(peers) or ()}
             has_rule = spec.get(direction) or spec.get(f"{direction}Deny")
             is_default = has_rule and value_at(spec, f"enableDefaultDeny.{direction}") is not False
             is_exempt = has_system_policy(scope) or any(any(other.get(direction) or ()) for other in exempting)

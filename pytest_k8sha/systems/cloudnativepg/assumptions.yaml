@@ -47,6 +47,10 @@ assumed:
     is: leaseDurationSeconds
     at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/docs/src/failover.md
     says: a replica waits for the primary's Lease before it is promoted, by default for 15 seconds; the Lease does not stop the old primary
+  refused_counts:
+    is: [minSyncReplicas, maxSyncReplicas, synchronous, primaryLease]
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/internal/webhook/v1/cluster_webhook.go
+    says: the webhook refuses more synchronous standbys than there are, a minimum above the maximum, and periods of the lease that do not fit
 not_judged:
 - the content of the object store, and the ObjectStore of the Barman Cloud plugin
 - a replica cluster, in which no server accepts writes

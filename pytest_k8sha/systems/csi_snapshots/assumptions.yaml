@@ -15,5 +15,9 @@ assumed:
     text: json:"restoreSize
     at: client/apis/volumesnapshot/v1/types.go
     says: the size of the smallest claim that a snapshot can be restored into
+  snapshot_references:
+    is: [persistentVolumeClaimName, volumeSnapshotClassName]
+    at: https://github.com/kubernetes-csi/external-snapshotter/blob/afb2f0d85e00e40cda621549d56fda11ccd3558b/client/apis/volumesnapshot/v1/types.go
+    says: name the claim and the class of a snapshot
 not_judged:
 - VolumeGroupSnapshots

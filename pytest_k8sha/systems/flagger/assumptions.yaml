@@ -18,6 +18,10 @@ assumed:
     is: targetRef
     at: https://github.com/fluxcd/flagger/blob/061c17971e78c4d77a8f70fe792f7231e301a2e8/docs/gitbook/usage/how-it-works.md
     says: names the target; between releases, a target Deployment has no replicas and the copy receives all traffic
+  references:
+    is: [targetRef, autoscalerRef, ingressRef, templateRef, providerRef]
+    at: https://github.com/fluxcd/flagger/blob/15bd6ad555e6c935da55f0ab95977be74c149bd6/pkg/apis/flagger/v1beta1/canary.go
+    says: the references of a Canary; only the last two can name another namespace
 not_judged:
 - the status, analysis and traffic routing of a Canary
 - differences between releases; the sources were read at the linked commits, not at release tags

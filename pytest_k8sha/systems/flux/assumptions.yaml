@@ -14,6 +14,10 @@ assumed:
     is: suspend
     at: api/v1/kustomization_types.go
     says: the field that stops reconciliation, and leaves the last status in place
+  release_storage:
+    is: storageNamespace
+    at: https://github.com/fluxcd/helm-controller/blob/0f61a8607a62be64638f2f912d9487e653960a6e/api/v2/helmrelease_types.go
+    says: a release is stored in this namespace or that of the HelmRelease, whatever its `targetNamespace`
 not_judged:
 - sources other than GitRepository, and what a release deploys
 - its behaviour; the trials have an engine for it, but were not run against the real program

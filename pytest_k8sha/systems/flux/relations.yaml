@@ -12,7 +12,7 @@ Kustomization.kustomize.toolkit.fluxcd.io:
     effect: Flux never applies it
   - {at: "spec.postBuild.substituteFrom[].name", to: ConfigMap Secret, effect: Flux never applies it}
   - {at: "spec.{decryption,kubeConfig}.secretRef.name", to: Secret, effect: Flux never applies it}
-  - {at: spec.serviceAccountName, to: ServiceAccount, built_in: [default], effect: Flux may apply nothing}
+  - {at: "spec[!kubeConfig].serviceAccountName", to: ServiceAccount, built_in: [default], effect: Flux may apply nothing}
 HelmRelease.helm.toolkit.fluxcd.io:
   references:
   - at: spec.dependsOn[].name
@@ -24,12 +24,15 @@ HelmRelease.helm.toolkit.fluxcd.io:
     built_in: [flux-system]
     effect: Flux never installs it
   - {at: "spec.valuesFrom[].name", to: ConfigMap Secret, effect: Flux never installs it}
-  - {at: spec.serviceAccountName, to: ServiceAccount, built_in: [default], effect: Flux may install nothing}
+  - {at: "spec[!kubeConfig].serviceAccountName", to: ServiceAccount, built_in: [default], effect: Flux may install nothing}
   claims:
   - at: spec.releaseName
     resource: the Helm release {name}
-    within: {metadata.namespace: "", spec.storageNamespace: "", spec.targetNamespace: "", spec.kubeConfig: ""}
+    within: {metadata.namespace: "", spec.storageNamespace: "", spec.kubeConfig: ""}
     effect: each overwrites the other's release
+GitRepository.source.toolkit.fluxcd.io OCIRepository.source.toolkit.fluxcd.io HelmRepository.source.toolkit.fluxcd.io Bucket.source.toolkit.fluxcd.io:
+  references:
+  - {at: spec.secretRef.name, to: Secret, built_in: [flux-system], effect: Flux fetches nothing}
 ImagePolicy.image.toolkit.fluxcd.io:
   references:
   - at: spec.imageRepositoryRef.name

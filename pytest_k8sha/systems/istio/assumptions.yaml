@@ -55,6 +55,14 @@ assumed:
     is: externalIstiod
     at: https://github.com/istio/istio/blob/dc78f060eb0f06ded859f346c30482b8d6eb5086/manifests/charts/istio-control/istio-discovery/templates/deployment.yaml
     says: lets a primary manage the webhooks of remote clusters
+  competing_servers:
+    is: CheckDuplicates
+    at: https://github.com/istio/istio/blob/86c9f01fd735fb01d8192f5bcaf0d424afb7f14c/pilot/pkg/model/gateway.go
+    says: a gateway drops a TLS server with the port and a host of another, and a server whose protocol cannot share its port
+  distribute:
+    is: distribute
+    at: https://github.com/istio/istio/blob/86c9f01fd735fb01d8192f5bcaf0d424afb7f14c/pilot/pkg/networking/core/loadbalancer/loadbalancer.go
+    says: a locality without a weight gets no requests, even if the others fail
 not_judged:
 - the trials in ambient mode, across several networks, and with a remote cluster
 - Sidecars, EnvoyFilters, `exportTo`, and the Helm values of an installation

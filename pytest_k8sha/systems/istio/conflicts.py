@@ -58,7 +58,8 @@ def shared_listeners(gateway: Object, scope: Scope) -> Iterator[Finding]:
                 if conflict := _conflict(server, rival, selects_all=selector <= theirs):
                     at, port = FieldPath(gateway, ("spec", "servers", index)), server["port"]["number"]
                     message = f"on port {port} of the same pods, {_title(other)} {conflict[1]}"
-                    yield CLAIMED_TWICE.failed(f"{conflict[0]}:{port}", at, message, "keep one server for both")
+                    remedy = "use another port" if conflict[0] == "shared-port" else "keep one server for both"
+                    yield CLAIMED_TWICE.failed(f"{conflict[0]}:{port}", at, message, remedy)
                     return
 
 
@@ -74,7 +75,7 @@ def _conflict(server: Object, rival: Object, *, selects_all: bool) -> tuple[str,
     ours, theirs = ({host.rpartition("/")[2] for host in each["hosts"]} for each in (server, rival))
     if shared := ours & theirs:
         return "shared-host", f"also serves {min(shared)} with TLS, so Istio drops one of the two servers"
-    certificate = value_at(server, "tls.credentialName")
+    certificate = value_at(server, "tls.credentialName") if protocols == {"HTTPS"} else None
     if selects_all and certificate and certificate == value_at(rival, "tls.credentialName"):
         return "shared-certificate", "has the same certificate, so a browser that reuses its connection gets a 404"
     return None

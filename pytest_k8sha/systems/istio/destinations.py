@@ -87,7 +87,7 @@ def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[F
             yield NO_FAILOVER.failed("no-outlier-detection", location, message, remedy)
     elif pinned := [entry for entry in locality.get("distribute") or [] if _has_one_locality(entry)]:
         message = f"all requests from {pinned[0].get('from')} go to one locality, and none to another when it fails"
-        remedy = "give a second locality a weight, or replace distribute with failover"
+        remedy = "move a part of the weight of 100 to a second locality, or replace distribute with failover"
         yield NO_FAILOVER.failed("one-locality", location / "distribute", message, remedy, "warning")
     elif fails_over:
         if (percent := detection.get("maxEjectionPercent", 100)) < 100:

@@ -23,6 +23,14 @@ assumed:
     is: [Scheduled, FullyApplied]
     at: pkg/apis/work/v1alpha2/binding_types.go
     says: the conditions of a binding that has its clusters, and that all of them have applied
+  dependent_overrides:
+    is: dependentOverrides
+    at: https://github.com/karmada-io/karmada/blob/f8fdd02df3760fd9521624f284877fa84e7be6ef/pkg/util/helper/policy.go
+    says: names OverridePolicies of the same namespace, or ClusterOverridePolicies in a ClusterPropagationPolicy
+  group_limits:
+    is: [minGroups, maxGroups]
+    at: https://github.com/karmada-io/karmada/blob/f8fdd02df3760fd9521624f284877fa84e7be6ef/pkg/util/validation/validation.go
+    says: a maximum other than 0 must not be below the minimum
 not_judged:
 - the flags of the controllers, which are not on the hub; only FLT-FED-003 shows that they are set
 - the `fieldSelector` of a ClusterTaintPolicy, and its conditions other than Ready

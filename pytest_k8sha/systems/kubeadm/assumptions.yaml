@@ -12,6 +12,10 @@ assumed:
   flags:
     is: extraArgs
     says: a list of names and values; before v1beta4, a mapping
+  election_periods:
+    is: [LeaseDuration, RenewDeadline, RetryPeriod]
+    at: https://github.com/kubernetes/client-go/blob/32ce75a7d6bc6960fd048d3d1e3b34185418d8c8/tools/leaderelection/leaderelection.go
+    says: the first must exceed the second, and the second 1.2 times the third
 not_judged:
 - unknown fields; run `kubeadm config validate` too
 - InitConfiguration, JoinConfiguration, and the configurations of the kubelet and kube-proxy

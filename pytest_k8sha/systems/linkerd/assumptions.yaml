@@ -39,6 +39,10 @@ assumed:
     is: [failover.linkerd.io/controlled-by, failover.linkerd.io/primary-service]
     at: https://github.com/linkerd/website/blob/93f001753363bba09eafd81e290512f89f4697ed/linkerd.io/content/2-edge/tasks/automatic-failover.md
     says: hand the weights of a TrafficSplit to the failover extension
+  route_timeouts:
+    is: backendRequest
+    at: https://github.com/linkerd/linkerd2/blob/b24cd4059841f8cee2fb7a9c2ac23a693c583579/policy-controller/runtime/src/admission.rs
+    says: the webhook refuses a route in which it exceeds `request`
 not_judged:
 - the mesh trials, whose configuration was not run against the real program
 - certificates and their expiry, rate limits, EgressNetworks and external workloads

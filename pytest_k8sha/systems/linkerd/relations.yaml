@@ -15,4 +15,4 @@ HTTPRoute.policy.linkerd.io:
   references:
   - {at: "spec.{parentRefs[],rules[].backendRefs[]}.name", to: Service Server.policy.linkerd.io, effect: the route does not work}
   limits:
-  - {at: "spec.rules[].timeouts", less: backendRequest, than: request, or_equal: true, effect: Linkerd refuses the route}
+  - {at: "spec.rules[].timeouts", less: backendRequest, than: request, or_equal: true, severity: error, effect: Linkerd refuses the route}

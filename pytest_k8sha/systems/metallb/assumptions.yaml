@@ -18,6 +18,10 @@ assumed:
     is: [ipAddressPools, ipAddressPoolSelectors]
     at: api/v1beta1/l2advertisement_types.go
     says: an advertisement without either selects all pools
+  timers:
+    is: [keepaliveTime, holdTime]
+    at: https://github.com/metallb/metallb/blob/7938d3f89b8bd808dae2e42d97d6ae7e18e9ed54/internal/config/config.go
+    says: the configuration is rejected if the first exceeds the second
 not_judged:
 - BGP sessions, and whether an announcement moves when its node is lost
 - pools that are reserved for some namespaces or Services

@@ -57,6 +57,10 @@ assumed:
     is: OP_QUERY
     at: https://github.com/cravall/mongo-k8s-sidecar/issues/132
     says: the driver of `mongo-k8s-sidecar` sends this operation, which current servers refuse
+  percona_size:
+    is: unsafeFlags.replsetSize
+    at: https://github.com/percona/percona-server-mongodb-operator/blob/b15af50030bfc5558813b86b160e87fd304a409c/pkg/apis/psmdb/v1/psmdb_defaults.go
+    says: without it or an arbiter, Percona's operator refuses or raises an even size
 not_judged:
 - the write concern that an application sets in its connection string or on a write
 - mongos, the cluster-wide default write concern of a sharded cluster, and dumps of a sharded cluster

@@ -3,11 +3,11 @@ MongoDBCommunity.mongodbcommunity.mongodb.com:
   references:
   - {at: "spec.users[].passwordSecretRef.name", to: Secret, effect: the user is not created}
   quorums:
-  - {at: "spec[!arbiters][!memberConfig].members", effect: &majority a primary needs a majority}
+  - {at: "spec[!arbiters][!memberConfig].members", effect: a primary needs a majority}
 PerconaServerMongoDB.psmdb.percona.com:
   quorums:
-  - at: spec[!unsafeFlags.replsetSize].replsets[!arbiter.enabled][!externalNodes].size
-    effect: *majority
+  - at: spec[!unsafeFlags.replsetSize][!allowUnsafeConfigurations].{replsets,sharding[enabled].configsvrReplSet}[!arbiter.enabled][!externalNodes].size
+    effect: the operator does not run an even number
 PerconaServerMongoDBBackup.psmdb.percona.com PerconaServerMongoDBRestore.psmdb.percona.com:
   references:
   - {at: spec.clusterName, to: PerconaServerMongoDB.psmdb.percona.com, together: true, effect: it fails}

@@ -64,6 +64,14 @@ assumed:
     is: '2.4'
     at: https://github.com/percona/percona-xtrabackup/pull/724
     says: the series of XtraBackup that refuses MySQL 8
+  galera_size:
+    is: replicasAllowEvenNumber
+    at: https://github.com/mariadb-operator/mariadb-operator/blob/8970edf8368c74178e521f3dc2e9df4131888c77/api/v1alpha1/mariadb_types.go
+    says: without it, the API server refuses a MariaDB with an even number of Galera members
+  xtradb_size:
+    is: unsafeFlags.pxcSize
+    at: https://github.com/percona/percona-xtradb-cluster-operator/blob/b3b0b10a7c2af9e7f8c61a1810fb51a10a12c631/pkg/apis/pxc/v1/pxc_types.go
+    says: without it, Percona's operator runs only 3 or 5 members
 not_judged:
 - servers whose image has no shell or no client
 - replicas that filter out the test schemas, and servers whose every member replicates from another database

@@ -1,7 +1,7 @@
 # The MariaDB operator, Percona's operators, and the MySQL operator.
 MariaDB.k8s.mariadb.com:
   references:
-  - {at: spec.rootPasswordSecretKeyRef.name, to: Secret, effect: its pods do not start}
+  - {at: "spec.rootPasswordSecretKeyRef[!generate].name", to: Secret, effect: its pods do not start}
   quorums:
   - at: spec[galera.enabled][!replicasAllowEvenNumber].replicas
     severity: error
@@ -21,7 +21,10 @@ PerconaXtraDBClusterBackup.pxc.percona.com PerconaXtraDBClusterRestore.pxc.perco
   - {at: spec.pxcCluster, to: PerconaXtraDBCluster.pxc.percona.com, together: true, effect: it fails}
 PerconaServerMySQL.ps.percona.com:
   quorums:
-  - {at: "spec[!unsafeFlags.mysqlSize].mysql[clusterType=group-replication].size", effect: &group Group Replication needs a majority}
+  - {at: "spec[!unsafeFlags.mysqlSize].mysql[!clusterType=async].size", effect: &group Group Replication needs a majority}
+  - {at: "spec[!unsafeFlags.orchestratorSize][mysql.clusterType=async].orchestrator.size", effect: Orchestrator needs a majority}
 InnoDBCluster.mysql.oracle.com:
+  references:
+  - {at: spec.secretName, to: Secret, effect: the cluster gets no root account}
   quorums:
   - {at: spec.instances, effect: *group}

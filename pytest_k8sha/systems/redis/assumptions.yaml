@@ -51,6 +51,10 @@ assumed:
     is: /data
     at: https://github.com/redis/docker-library-redis/blob/e5650da99bb377b2ed4f9f1ef993ff24729b1c16/7.4/debian/Dockerfile
     says: the working directory of the official image, whose command names no configuration file
+  sentinel_quorum:
+    is: quorum
+    at: https://github.com/OT-CONTAINER-KIT/redis-operator/blob/5dd04e17419a9a32bd0d220fc9dae5dffbf4f39a/api/common/v1beta2/common_types.go
+    says: is 2 by default in a RedisSentinel
 not_judged:
 - whether the application really sends WAIT, and whether its client follows a failover
 - Redis Enterprise, KeyDB, Dragonfly, and servers that listen only on a Unix socket

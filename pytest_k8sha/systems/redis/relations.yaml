@@ -9,6 +9,6 @@ RedisSentinel.redis.redis.opstreelabs.in:
     together: true
     effect: the Sentinels monitor nothing
   limits:
-  - {at: spec, less: redisSentinelConfig.quorum, than: clusterSize, or_equal: true, effect: no failover can start}
+  - {at: spec, less: redisSentinelConfig.quorum, than: clusterSize, or_equal: true, defaults: [2, 3], effect: no failover can start}
   quorums:
   - {at: spec.clusterSize, effect: *majority}

@@ -51,6 +51,10 @@ assumed:
     is: "CephVersion{19, 2, 0"
     at: https://github.com/rook/rook/blob/d0c3b9ce6d64ff0c47074437aab7314b7adf7f2c/pkg/operator/ceph/version/version.go
     says: the oldest release of Ceph that the operator starts
+  external_monitors:
+    is: externalMonIDs
+    at: https://github.com/rook/rook/blob/d0c3b9ce6d64ff0c47074437aab7314b7adf7f2c/pkg/apis/ceph.rook.io/v1/types.go
+    says: monitors that vote in addition to those of `mon.count`
 not_judged:
 - the monitors and health of an external cluster
 - the device classes of hybrid pools

@@ -1,6 +1,6 @@
 CephCluster.ceph.rook.io:
   quorums:
-  - {at: spec.mon.count, effect: Ceph stops without a majority of its monitors}
+  - {at: "spec.mon[!externalMonIDs].count", effect: Ceph stops without a majority of its monitors}
 CephObjectStoreUser.ceph.rook.io:
   references:
   - {at: spec.store, to: CephObjectStore.ceph.rook.io, any_namespace: true, effect: the user is not created}

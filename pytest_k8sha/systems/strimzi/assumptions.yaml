@@ -15,6 +15,10 @@ assumed:
     text: ['"strimzi.io/"', '"cluster"']
     at: api/src/main/java/io/strimzi/api/ResourceLabels.java
     says: the label that names the Kafka of a pod
+  static_quorum:
+    is: controller
+    at: https://github.com/strimzi/strimzi-kafka-operator/blob/8541da1e336bdcda9647aeacfbc2048e57580a52/documentation/modules/configuring/con-config-node-pool-roles.adoc
+    says: a node pool with this role cannot be scaled
 not_judged:
 - topics, their replication factor and the quorum of controllers
 - whether the Drain Cleaner is installed

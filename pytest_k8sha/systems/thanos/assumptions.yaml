@@ -32,6 +32,10 @@ assumed:
     is: singleton
     at: docs/components/compact.md
     says: only one compactor may work on the same blocks
+  ruler_replicas:
+    is: --label
+    at: https://github.com/thanos-io/thanos/blob/e103a81bd5943697394afcb4fb592b6ffa806c30/docs/components/rule.md
+    says: each replica of Rule has its own value of a replica label, by which Query merges them
 not_judged:
 - the long-term data in the object store; the trials ran with sidecars, Query and Ruler
 - flags that a shell script passes, and images in other repositories than those of the project and Bitnami

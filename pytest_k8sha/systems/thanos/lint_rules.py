@@ -118,9 +118,10 @@ def _query(container: Container, flags: list[Setting], at: FieldPath) -> Iterato
         yield INCOMPLETE.failed("partial-response", at, message, remedy, "note")
     replica_labels = {label for flag in flags if flag.name == "query.replica-label" for label in flag.value.split(",")}
     for source in (each for other in pod.scope.pods if other.namespace == pod.namespace for each in other.containers):
-        if (labels := _labels_per_pod(source)) and not labels & replica_labels and "$" not in "".join(replica_labels):
-            message = f"it does not merge the replicas of {source.pod.name} by {min(labels)}, so sums count each"
-            yield INCOMPLETE.failed("replica-label", at, message, f"add --query.replica-label={min(labels)}")
+        if (labels := sorted(_labels_per_pod(source) - replica_labels)) and "$" not in "".join(replica_labels):
+            message = f"it does not merge the replicas of {source.pod.name} by {', '.join(labels)}, so sums count each"
+            remedy = f"add {' '.join(f'--query.replica-label={label}' for label in labels)}"
+            yield INCOMPLETE.failed("replica-label", at, message, remedy)
     for server in pod.scope.objects(GROUP, "Prometheus"):
         label, replicas = value_at(server, "spec.replicaExternalLabelName"), value_at(server, "spec.replicas")
         label = "prometheus_replica" if label is None else str(label)

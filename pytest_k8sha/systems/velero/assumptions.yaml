@@ -33,6 +33,10 @@ assumed:
     is: List of controllers to disable on startup. Valid values are
     at: pkg/cmd/server/config/config.go
     says: begins the list in the help of `velero server`; the server ends on a name that is not in it
+  restore_from_schedule:
+    is: scheduleName
+    at: https://github.com/vmware-tanzu/velero/blob/d30d389b56068eebd675d9953492183cb7b58a78/pkg/controller/restore_controller.go
+    says: selects backups by their label, so the Schedule need not exist
 not_judged:
 - strategic merge patches of resource modifiers, which are refused
 - snapshots of volumes in a trial restore beside the application, which restores none

@@ -22,10 +22,7 @@ Schedule.velero.io:
     effect: a backup expires before the next one is complete
 Restore.velero.io:
   references:
-  - at: spec.scheduleName
-    to: Schedule.velero.io
-    confused_with: Backup.velero.io
-    effect: the restore fails validation
+  - {at: spec.resourceModifier.name, to: ConfigMap, effect: the restore fails validation}
 BackupStorageLocation.velero.io:
   references:
   - {at: spec.credential.name, to: Secret, effect: the location is unavailable}

@@ -20,5 +20,9 @@ assumed:
     text: PostgresContainerName
     at: pkg/util/constants/kubernetes.go
     says: the container that runs the server
+  periods:
+    is: [ttl, loop_wait, retry_timeout]
+    at: https://github.com/patroni/patroni/blob/de6b22c800a4e5edb351482f0bf64415271003f6/patroni/config.py
+    says: Patroni lowers the last two until `loop_wait` plus twice `retry_timeout` fits into `ttl`
 not_judged:
 - the object postgresql, and operators with labels of their own

@@ -32,6 +32,7 @@ spec:
         ("receive", "replica", False),
         ("receive --receive.replication-factor=3 --receive.hashrings-file=/h", "replica", False),
         ("rule --query=query:9090", "replica", True),
+        ('rule --query=query:9090 --label=pod="$(ME)"', "copy", True),
     ],
 )
 def test_a_label_that_is_not_merged(source, merged_by, is_reported):
