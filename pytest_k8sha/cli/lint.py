@@ -6,6 +6,7 @@ import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -92,36 +93,36 @@ def lint(
     if "new" in fail_on and not (baseline or since):
         raise UsageError("--fail-on new needs an earlier result", remedy="add --since REVISION or --baseline FILE")
     accepting = options.read_exceptions(exceptions) if exceptions or options.EXCEPTIONS.exists() else None
+    rules = accepting[1] if accepting else []
+
+    counted = "broken" if "broken" in fail_on and "error" not in fail_on else "error"
+    run = partial(run_linter, paths, namespace, strict=strict, test_data=counted == "error")
 
     with garbage_collection.paused():
-        result = run_linter(paths, namespace, strict=strict)
+        result = run()
         fixed: list[LintFinding] = []
-        while fix and (written := fixes.write(_unaccepted(result, accepting))):  # a fixed object may have more findings
+        # A fixed object may have more findings.
+        while fix and (written := fixes.write(_classify(replace(result, notes=[]), rules).findings)):
             fixed += written
-            result = run_linter(paths, namespace, strict=strict)
-        result.fail_on = "broken" if "broken" in fail_on and "error" not in fail_on else "error"
-        result.compared = bool(baseline or since)
-        if accepting or result.is_gate or format_ == "json":  # the default starts faster without the reports
-            _classify(result, accepting[1] if accepting else [])
+            result = run()
+        result.fail_on, result.compared = counted, bool(baseline or since)
+        if rules or result.is_gate or format_ == "json":  # the default starts faster without the reports
+            _classify(result, rules)
         if result.compared:
             _compare(result, baseline, str(since), paths, namespace)
-        _show(result, fixed, format_)
+        _show(result.merged() if format_ in {"text", "sarif"} else result, fixed, format_)
     ctx.exit(result.exit_code)
 
 
-def run_linter(paths: Sequence[Path], namespace: str, *, strict: bool = False) -> Result:
+def run_linter(paths: Sequence[Path], namespace: str, *, strict: bool = False, test_data: bool = True) -> Result:
     """Reads and lints the paths. Raises `UsageError` if they do not fit into memory."""
     from pytest_k8sha.core import limits
     from pytest_k8sha.rules.lint import files, linter
 
     stdin = sys.stdin.buffer if Path("-") in paths else b""
     with suppress(MemoryError):  # memory is freed only once the exception is cleared
-        return linter.lint(files.read(paths, stdin), namespace=namespace, strict=strict)
+        return linter.lint(files.read(paths, stdin, test_data=test_data), namespace=namespace, strict=strict)
     raise UsageError(f"the input {limits.OUT_OF_MEMORY}")
-
-
-def _unaccepted(result: Result, accepting: tuple[Path, list[Rule]] | None) -> list[LintFinding]:
-    return (_classify(replace(result, notes=[]), accepting[1]) if accepting else result).findings
 
 
 def _classify(result: Result, rules: list[Rule]) -> Result:
@@ -141,7 +142,7 @@ def _compare(result: Result, file: Path | None, revision: str, paths: Sequence[P
         result.findings = baseline.compared(result.findings, baseline.read(file))
         return
     with checked_out(revision, paths) as earlier_paths:
-        earlier = _classify(run_linter(earlier_paths, namespace), [])
+        earlier = _classify(run_linter(earlier_paths, namespace, test_data=result.fail_on == "error"), [])
     result.findings = baseline.compared(result.findings, [baseline.Entry.of(f.as_dict()) for f in earlier.findings])
     if unread := sorted(earlier.unread - result.unread):
         result.notes.append(f"not read or rendered at {revision}, so all their findings are new: {listed(unread)}")

@@ -40,9 +40,8 @@ class Entry:
         name = f"{ref['kind']} {ref['name']} {part}" if ref else part
         gravity = ("note", "warning", "error").index(data.get("own_severity", data["severity"]))
         gravity += data.get("broken", True) and data["severity"] == "error"
-        return Entry(
-            rule, name, str(data.get("code", "")), str(data["path"]), ref.get("namespace", "") if ref else None, gravity
-        )
+        namespace = ref.get("namespace", "") if ref else None
+        return Entry(rule, name, str(data.get("code", "")), str(data["path"]), namespace, gravity)
 
     def covers(self, other: Entry) -> bool:
         """Whether a later finding of the same rule and name is the same, or less. Its file may have been renamed, or an

@@ -71,11 +71,12 @@ def classify(result: LintResult, rules: Sequence[exceptions.Rule]) -> None:
     classified, table = {}, cause_table()
     for finding, offender in zip(ordered, offenders(model), strict=True):
         row = table.find(offender) if finding.own_severity == "error" else None
+        is_broken = row is not None and (row[0].refused or row[0].consequence is Consequence.BROKEN)
         classified[id(finding)] = replace(
             finding,
             id=offender.id,
             cause=causes[offender.id],
-            has_broken_cause=row is not None and (row[0].refused or row[0].consequence is Consequence.BROKEN),
+            has_broken_cause=finding.has_broken_cause or is_broken,
             accepted="" if finding.code == NO_INPUT else offender.accepted,
             expired=offender.id in expired,
         )

@@ -7,10 +7,12 @@ from collections.abc import Iterator
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.lint.problems import ranked
-from pytest_k8sha.rules.lint import skipped
+from pytest_k8sha.reports.problems import Consequence, TodoItem
+from pytest_k8sha.reports.problems.cause_table import cause_table
 from pytest_k8sha.rules.lint.engine.output import remedy_line
+from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_OBJECTS, NOT_A_MANIFEST, Skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
@@ -30,9 +32,8 @@ def lines(result: Result) -> Iterator[str]:
     passing = [finding for finding in result.findings if not result.fails(finding) and not finding.is_unchecked]
     by_cause: dict[str, list[LintFinding]] = {}
     for item, group in ranked(finding for finding in passing if finding.new is not False or finding.broken):
-        is_doubtful = all(finding.outcome and finding.outcome.severity for finding in group)  # see lint.selectors
-        if not (item.minor or is_doubtful):
-            by_cause.setdefault(item.cause, []).extend(group)
+        if faults := [finding for finding in group if _is_likely_fault(finding, item)]:
+            by_cause.setdefault(item.cause, []).extend(faults)
     for cause, (first, *rest) in list(by_cause.items())[:OTHERS]:
         count = len({finding.object or finding.path for finding in rest} - {first.object or first.path})
         where = f"{first.path}:{first.line}" if first.line else first.path
@@ -45,19 +46,34 @@ def lines(result: Result) -> Iterator[str]:
     counts = [f"{verdict} in {plural(result.objects, 'object')}"]
     counts += [f"{len(result.accepted):,} accepted by exceptions"] if result.accepted else []
     if passing:
-        counts.append(f"{plural(len(passing), 'other finding')}, which plain `k8sha lint` lists")
+        ((cause, count),) = Counter(finding.cause for finding in passing).most_common(1)
+        counts.append(f"plain `k8sha lint` lists {plural(len(passing), 'other finding')} ({count:,} for {cause})")
     yield "; ".join(counts)
 
 
+def _is_likely_fault(finding: LintFinding, item: TodoItem) -> bool:
+    """Whether it is more than advice, and no other chart or repository may explain it (see `lint.selectors`)."""
+    if finding.outcome is None:
+        is_advice = finding.code.partition(":")[0] in finding.rule.not_broken and not finding.new
+        return finding.own_severity == "error" or (finding.own_severity == "warning" and not is_advice)
+    cause = cause_table().causes.get(item.cause)
+    is_urgent = item.consequence is Consequence.BROKEN or (cause is not None and cause.cluster_wide)
+    return not finding.outcome.severity and (is_urgent or (bool(finding.new) and not item.minor))
+
+
 def _not_checked(result: Result) -> Iterator[str]:
-    """Names the manifests that were not read, and counts the rest. Files of other programs are left out."""
-    unread = result.unread
-    ignored = {skipped.NOT_A_MANIFEST, skipped.FIELDS_ONLY}
-    counts = Counter(e.type for e in result.skipped if e.name not in unread and e.reason not in ignored)
-    parts = [f"{listed(sorted(unread))} (not read or rendered)"] if unread else []
-    parts += [plural(count, name) for name, count in counts.items()]
+    """Groups what was not checked by its reason, whole files first. Files of other programs are left out."""
+    groups: dict[tuple[str, str], dict[str, str]] = {}
+    unread, parts = result.unread, []
+    entries = [e for e in result.skipped if e.reason not in {NOT_A_MANIFEST, NO_OBJECTS, FIELDS_ONLY}]
+    entries += [Skipped("file", p, "a template, or unreadable", p) for p in sorted(unread - {e.name for e in entries})]
+    for entry in sorted(entries, key=lambda entry: entry.name not in unread):
+        groups.setdefault((entry.type, entry.reason.partition(";")[0]), {})[entry.name] = entry.reason
+    for (type_, reason), names in groups.items():
+        name = next(iter(names)) if len(names) == 1 else plural(len(names), type_)
+        parts.append(f"{name} ({names[name] if unread == {name} else reason})")
     parts += [plural(len(result.unknown), "unknown result")] if result.unknown else []
     if parts:
-        yield f"not checked: {', '.join(parts)}; --format json gives the reasons"
+        yield f"not checked: {', '.join(parts)}; --format json lists them"
     if result.nothing_checked:
-        yield "nothing was checked: no rule applies to any of the objects"
+        yield "nothing was checked"

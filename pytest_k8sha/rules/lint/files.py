@@ -12,7 +12,7 @@ from typing import IO
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-from pytest_k8sha.core.yaml_io import encoding, tree
+from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.rules.lint import roots, text_files, unrendered
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.skipped import Skipped
@@ -21,6 +21,9 @@ STDIN = "stdin"
 """The name of standard input in findings."""
 _VARIABLE_NAME = re.compile(r"^[ -]*[\w./]*(?:[nN]ame|namespace|app|instance): .*\$\{", re.MULTILINE)
 """An object with such a name or label may be the one that another refers to."""
+_NAMESPACE = re.compile(r"^  namespace: *[\"']?([\w-]+)", re.MULTILINE)
+_TEST_DATA = frozenset({"testdata", "fixtures", "e2e"})
+"""Folders whose manifests are often wrong on purpose."""
 
 
 @dataclass(frozen=True)
@@ -50,16 +53,16 @@ class Texts:
     complete: bool = True
 
 
-def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"") -> Texts:
+def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bool = True) -> Texts:
     """Reads the files, and the ``*.yaml``, ``*.yml`` and ``*.json`` below the folders; ``-`` stands for ``stdin``.
-    Renders the charts and kustomizations among them."""
+    Renders the charts and kustomizations among them. Without ``test_data``, skips such folders below a path."""
     result = Texts()
     files: dict[Path, Path] = {}  # each file with the argument that led to it
     for path in dict.fromkeys(paths):
         if str(path) == "-":
             _read_stdin(result, io.BytesIO(stdin) if isinstance(stdin, bytes) else stdin)
         elif os.path.isdir(path):  # noqa: PTH112 - never raises
-            files |= {file: path for file in _list(result, path) if file not in files}
+            files |= {file: path for file in _list(result, path, test_data=test_data) if file not in files}
         elif os.path.lexists(path):
             files[path] = path
         else:
@@ -79,9 +82,8 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"") -> Texts:
         try:
             text = source.read(file)
             # Decoding drops the mark, so the text of such a file has another size than the file.
-            marked = (
-                text_files.is_known_name(file.name) and file.is_file() and file.stat().st_size != len(text.encode())
-            )
+            is_configuration = text_files.is_known_name(file.name) and file.is_file()
+            marked = is_configuration and file.stat().st_size != len(text.encode())
             result.texts.append(Text(str(file), text, explicit=file == path, hidden=hidden, byte_order_mark=marked))
         except FileProblems as error:
             result.problems += error.problems
@@ -93,37 +95,41 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"") -> Texts:
 def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering) -> None:
     package, namespace = rendering.package, rendering.release.namespace
     result.problems += package.problems
-    if rendering.obstacle:
-        result.complete = False
-        result.skipped.append(unrendered.not_checked(package, rendering.obstacle))
-        for file in package.manifests:
-            text = unrendered.text_of(file)
-            mistakes = tree.parse(text)[1] if "{{" not in text else ()
-            result.problems += [FileProblem(str(file), m.line, m.field, m.message) for m in mistakes if m.fatal]
-    elif rendering.output is None:
-        for file in package.manifests:
-            try:
-                result.texts.append(
-                    Text(str(file), source.read(file), explicit=False, group=group, namespace=namespace)
-                )
-            except FileProblems as error:
-                result.problems += error.problems
-    else:
+    if rendering.output and not rendering.obstacle:
         text, name = rendering.text, f"{package.file} (rendering {len(result.texts) + 1})"
         group.complete &= not _VARIABLE_NAME.search(text)
         if package.file.name == unrendered.CHART and re.search(r"namespace: \W?default\b", text):
             namespace = namespace or "default"
         result.texts.append(Text(name, text, group=group, namespace=namespace, rendering=rendering))
+        return
+    local = package.unchanged if rendering.release.variables is None else {}
+    if rendering.obstacle:
+        result.complete = False
+        group.complete &= not local
+        result.skipped.append(unrendered.not_checked(package, rendering.obstacle))
+    for file in package.manifests:
+        try:
+            text, target = source.read(file), local.get(file)
+        except FileProblems as error:
+            result.problems += error.problems
+            continue
+        if not rendering.obstacle or target == "" or (target and {*_NAMESPACE.findall(text)} <= {target}):
+            result.texts.append(Text(str(file), text, explicit=False, group=group, namespace=target or namespace))
+        else:
+            result.problems += unrendered.syntax_errors(file, text)
 
 
-def _list(result: Texts, folder: Path) -> list[Path]:
+def _list(result: Texts, folder: Path, *, test_data: bool) -> list[Path]:
     listing = source.listing(folder, also=text_files.is_known_name)
     result.problems += listing.problems
     for path, reason in listing.skipped.items():
         result.skipped.append(Skipped("folder" if os.path.isdir(path) else "file", str(path), reason, str(path)))  # noqa: PTH112
     if not listing.files and not listing.problems:
         result.problems.append(FileProblem(str(folder), 0, "", "contains no *.yaml, *.yml or *.json file"))
-    return listing.files
+    parents = {parent for file in listing.files for parent in file.relative_to(folder).parents if not test_data}
+    left_out = sorted(folder / p for p in parents if p.name in _TEST_DATA and _TEST_DATA.isdisjoint(p.parts[:-1]))
+    result.skipped += [Skipped("folder", str(p), "test data; name it to lint it", str(p)) for p in left_out]
+    return [file for file in listing.files if not any(map(file.is_relative_to, left_out))]
 
 
 def _read_stdin(result: Texts, stream: IO[bytes]) -> None:

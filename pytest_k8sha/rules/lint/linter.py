@@ -45,6 +45,7 @@ if TYPE_CHECKING:
 NOTHING_EVALUATED = 5
 NO_INPUT = "no-input"
 """The cause code of LNT-001 for a path that does not exist, and for standard input that cannot be read."""
+_PLACEHOLDER = re.compile(r"(\S+: +)?[^\s,]*?(<[\w -]+>|\$[{(]?[A-Za-z_]{2}|\{\{|__\w+__|%\w+%|REPLACE|CHANGE|YOUR)")
 
 
 @dataclass(slots=True)
@@ -75,11 +76,16 @@ class Result(LintResult):
         counts = finding.broken if self.fail_on == "broken" else finding.severity == "error"
         return finding.code == NO_INPUT or (counts and not finding.is_unchecked and finding.new is not False)
 
+    def merged(self) -> Result:
+        """Returns the result for people, which has a finding only once if several overlays share it."""
+        first: dict[object, LintFinding] = {}
+        return replace(self, findings=[f for f in self.findings if first.setdefault((f.position, f.new), f) is f])
+
     @property
     def unread(self) -> set[str]:
-        """The files that could not be read, and the charts and kustomizations that were not rendered."""
+        """The files that could not be read, and the templates, charts and kustomizations that were not rendered."""
         unrendered = {entry.name for entry in self.skipped if entry.type in {"chart", "kustomization"}}
-        return unrendered | {finding.path for finding in self.findings if finding.rule is objects.UNREADABLE}
+        return unrendered | {f.path for f in self.findings if f.rule is objects.UNREADABLE or f.is_unchecked}
 
     @property
     def nothing_checked(self) -> bool:
@@ -129,33 +135,34 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     if strict:
         findings = [replace(f, severity="error", strict=True) if f.severity == "warning" else f for f in findings]
     contents = {text.path: text.text for text in texts.texts}
-    contents |= {path: text_of(Path(path)) for path in {finding.path for finding in findings} - contents.keys()}
-    lines = {path: split(content)[0] for path, content in contents.items() if "k8sha" in content}
     by_path: dict[str, list[LintFinding]] = {}
     for finding in findings:
         by_path.setdefault(finding.path, []).append(finding)
     for path, file_findings in by_path.items():
-        file_findings.sort(key=lambda f: (f.line, f.column, f.rule.id))
-        result.findings += [finding for finding in file_findings if finding.rule is objects.UNREADABLE]
-        suppressible = [finding for finding in file_findings if finding.rule is not objects.UNREADABLE]
-        kept, allowed = apart_by_comments(suppressible, lines[path]) if path in lines else (suppressible, [])
+        file_findings.sort(key=lambda f: (f.rule is not objects.UNREADABLE, f.line, f.column, f.rule.id))
+        content = contents[path] if path in contents else text_of(Path(path))
+        kept, allowed = apart_by_comments(file_findings, split(content)[0] if "k8sha" in content else [])
         result.findings += kept
         result.allowed += allowed
     return result
 
 
 def _unreadable(problem: FileProblem) -> LintFinding:
-    finding = objects.UNREADABLE.finding(
-        problem.path, problem.line, int(problem.line > 0), problem.field, problem.message
-    )
-    if os.path.isdir(problem.path):  # noqa: PTH112 - never raises
+    path, line = problem.path, problem.line
+    finding = objects.UNREADABLE.finding(path, line, int(line > 0), problem.field, problem.message)
+    if os.path.isdir(path):  # noqa: PTH112 - never raises
         return replace(finding, code="no-manifests")
-    return finding if os.path.lexists(problem.path) else replace(finding, code=NO_INPUT)
+    return finding if os.path.lexists(path) else replace(finding, code=NO_INPUT)
 
 
-def _with_reason(finding: LintFinding, text: Text) -> LintFinding:
-    """Gives LNT-001 a cause code if the text need not be a faulty manifest. Only a variable is found in an object."""
-    if finding.object or "{{" in "".join(text.text.split("\n")[max(finding.line - 2, 0) : finding.line]):
+def _with_reason(finding: LintFinding, text: Text, lines: list[str]) -> LintFinding:
+    """Gives a cause code if the text need not be a faulty manifest. In an object, LNT-001 is about a variable."""
+    near = lines[max(finding.line - 2, 0) : finding.line]
+    if finding.rule is not objects.UNREADABLE:
+        may_be_template = finding.rule is objects.REFUSED and near and not (text.group and text.group.followed)
+        is_template = may_be_template and _PLACEHOLDER.match(near[-1], finding.column - 1, finding.column + 200)
+        return replace(finding, has_placeholder=True) if is_template else finding
+    if finding.object or "{{" in "".join(near):
         return replace(finding, code="not-rendered")
     is_manifest = text.explicit or re.search(r"(?im)^[\s{\"-]*(apiVersion|kind)\b", text.text)
     return finding if is_manifest else replace(finding, code="no-manifests")
@@ -182,7 +189,8 @@ def _read(text: Text, result: Result) -> objects.Document:
     """Reads the manifests of a text, or lints it as the configuration file of a system."""
     if (findings := config_files.lint_file(text)) is None:
         document = objects.read(text)
-        document.findings = [_with_reason(f, text) if f.rule is objects.UNREADABLE else f for f in document.findings]
+        lines = split(text.text)[0] if document.findings else []
+        document.findings = [_with_reason(finding, text, lines) for finding in document.findings]
         return document
     result.judged += 1
     return objects.Document(findings=findings)
@@ -200,20 +208,17 @@ def _sets(
         for manifest in document.manifests if text.namespace else ():
             if manifest.kind not in CLUSTER_SCOPED:
                 manifest.data["metadata"].setdefault("namespace", text.namespace)
-    plain, used = groups.pop(None, []), set[str]()
-    for group, members in groups.items():
+    for group, members in ((group, members) for group, members in groups.items() if group):
         # Several releases may create the same namespace, or include the same file.
         unique = {(m.ref, "" if m.kind == "Namespace" else repr(m.data)): m for m in members}
         parts = list(_applied_together([*unique.values()], set()))
         for together, _ in parts:
-            assert group  # noqa: S101 - None was removed
             complete = group.complete and len(parts) == 1
             yield ManifestSet(together, namespace or usual_namespace(together), complete, foreign={*group.foreign})
-        used |= {manifest.namespace for manifest in members}
-    for together, complete in _applied_together(plain, broken):
-        yield ManifestSet(
-            together, namespace or usual_namespace(together), complete and texts.complete, foreign={*used}
-        )
+    used = {manifest.namespace for group, members in groups.items() if group for manifest in members}
+    for together, readable in _applied_together(groups.get(None, []), broken):
+        complete = readable and texts.complete
+        yield ManifestSet(together, namespace or usual_namespace(together), complete, foreign={*used})
 
 
 def _applied_together(manifests: Sequence[Manifest], broken: set[str]) -> Iterator[tuple[Sequence[Manifest], bool]]:
@@ -262,9 +267,8 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
             continue
         result.judged += 1
         if outcome.verdict is Verdict.FAILED:
-            rated = (
-                selectors.rated(outcome, manifest, applied) if manifest and outcome.code in selectors.CODES else outcome
-            )
+            is_selector = outcome.code in selectors.CODES
+            rated = selectors.rated(outcome, manifest, applied) if manifest and is_selector else outcome
             finding = _finding(manifest, rules.rule_of(check), rated, applied.manifests[0].path)
             finding = replace(finding, purpose=purpose) if (purpose := served.get(str(ref))) else finding
             yield fixer.with_fix(finding, manifest) if manifest else finding
@@ -281,10 +285,9 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
         if unchecked.pop(id(manifest), None):
             result.skipped.append(manifest.as_skipped(skipped.FIELDS_ONLY))
     for manifest in unchecked.values():
-        if (manifest.group, manifest.kind) in rules.READ_BY_RULES:
-            continue
-        if f"{manifest.kind} {manifest.namespace}/{manifest.name}" in applied.inventory.indexes.template_users:
-            continue  # checked as the template of a Rollout
+        is_used = f"{manifest.kind} {manifest.namespace}/{manifest.name}" in applied.inventory.indexes.template_users
+        if is_used or (manifest.group, manifest.kind) in rules.READ_BY_RULES:
+            continue  # checked as a part of another object, such as a Rollout
         validated = api_versions.class_of(str(manifest.data["apiVersion"]), manifest.kind)
         validated = validated if manifest.kind != "CustomResourceDefinition" else ""
         reason = other_commands.reason_for(manifest) or (skipped.FIELDS_ONLY if validated else skipped.NO_RULE)

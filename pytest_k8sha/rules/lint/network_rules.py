@@ -50,7 +50,8 @@ def range_mistakes(
     earlier = list(neighbours)
     for entry, location in ranges:
         if not entry.networks:
-            yield RANGES.failed("invalid-range", location, f"{entry.value!r} is not an address range", _FORM)
+            code = "not-rendered" if "$" in entry.value else "invalid-range"
+            yield RANGES.failed(code, location, f"{entry.value!r} is not an address range", _FORM)
         for other in earlier:
             if address_ranges.overlaps_within([entry, other]):
                 message = f"the {address_ranges.NOUNS[entry.purpose]} {entry.value} overlaps the {other}"

@@ -8,20 +8,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.lint import (
-    api_versions,
-    constraints,
-    kinds,
-    resource_fields,
-    secret_values,
-    skipped,
-    unrendered,
-)
+from pytest_k8sha.rules.lint import api_versions, constraints, kinds, resource_fields, secret_values, skipped
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.documents import TWICE, objects
@@ -176,7 +170,7 @@ def read(text: Text) -> Document:
     roots = [(root, document.shared) for document in documents for root in _objects(document.root)]
     if not any(mistake.fatal for mistake in mistakes):
         if not roots:
-            return Document(skipped=[Skipped("file", text.path, "no objects", text.path)])
+            return Document(skipped=[Skipped("file", text.path, skipped.NO_OBJECTS, text.path)])
         if not text.explicit and not any(_is_manifest(root) for root, _ in roots):
             return not_a_manifest
     for mistake in mistakes:
@@ -191,7 +185,7 @@ def read(text: Text) -> Document:
                 result.findings.append(finding)
                 return result
         result.findings.append(finding if mistake.fatal else secret_values.without_key(finding))
-    sources = _helm_sources(text.text)
+    sources = _helm_sources("" if text.rendering else text.text)
     for root, shared in roots:
         source = sources[bisect_right(sources, root.line, key=lambda entry: entry[0]) - 1][1]
         _read_object(result, text.path, root, source, shared=shared)
@@ -331,7 +325,7 @@ def _unresolved(manifest: Manifest, node: tree.Node) -> LintFinding:
     """Reports a variable such as ``${REPLICAS}`` in a non-string field. GNU envsubst supports only the simplest
     form."""
     tool = "flux envsubst" if re.search(r"\$\{\w+[^\w}]", node.raw) else "envsubst"
-    command = f"… | {tool}" if manifest.path == STDIN else f"{tool} < {unrendered.argument(manifest.path)}"
+    command = f"… | {tool}" if manifest.path == STDIN else f"{tool} < {commands.command('{}', Path(manifest.path))}"
     message = f"it has the variable {Variables.describe(node)} and was not rendered: {command} | k8sha lint -"
     remedy = "export the variables and substitute them, or give each a default, as in ${replicas:=3}"
     return LintFinding(manifest.path, *node.place, UNREADABLE, UNREADABLE.severity, node.field, message, remedy)
@@ -371,7 +365,8 @@ def _check_fields(manifest: Manifest, shape: Shape) -> list[LintFinding]:
     as absent."""
     report = Report(manifest.path, api="the kind")
     structure.check(report, manifest.root, shape)
-    findings = [_translated(finding, manifest) for finding in report.findings if finding.rule is not structure.EMPTY]
+    rated = (kinds.rated(f, shape) if f.rule is structure.UNKNOWN else f for f in report.findings)
+    findings = [_translated(finding, manifest) for finding in rated if finding.rule is not structure.EMPTY]
     if findings and manifest.kind == "Secret":
         findings = secret_values.without_values(findings, manifest.root)
     absent = next((path for path in kinds.SPECIFIED.get(manifest.kind, ()) if not manifest.node(path)[1]), "")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.objects import REFUSED, REMOVED, UNREADABLE
-from pytest_k8sha.rules.lint.skipped import Skipped
+from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE, Skipped
 from pytest_k8sha.rules.lint.unrendered import CHART, text_of
 
 if TYPE_CHECKING:
@@ -24,10 +24,11 @@ if TYPE_CHECKING:
 Position = tuple[str, int, int]
 Steps = list[tuple[str | int, tree.Node]]
 """The way from an object to one of its fields: each key or index with its value."""
+_PART_IS_EMPTY = re.compile(r"^[-.:/]|[-.:/]$")
 
 
 def in_sources(texts: Sequence[Text], findings: list[LintFinding], skipped: list[Skipped]) -> list[LintFinding]:
-    """Returns the findings at their sources, and those that several roots share only once. Updates ``skipped``."""
+    """Returns the findings at their sources, once for each object. Updates ``skipped``."""
     origins = {text.path: _Origin(text.rendering) for text in texts if text.rendering}
     followed = {name for group in {text.group for text in texts} if group for name in group.followed}
     moved: dict[object, LintFinding] = {}
@@ -40,9 +41,9 @@ def in_sources(texts: Sequence[Text], findings: list[LintFinding], skipped: list
                 skipped.append(Skipped("object", str(finding.object or path), reason, path, line))
                 continue
             placed = replace(finding, path=path, line=line, column=column, edits=())
-        key = placed.path, placed.line, placed.column, placed.rule.id, placed.code, placed.severity, placed.field
-        count[key, finding.path] += 1  # one template may render several objects
-        moved.setdefault((key, count[key, finding.path]), placed)
+        count[placed.position, finding.path] += 1
+        placed = replace(placed, occurrence=count[placed.position, finding.path])
+        moved.setdefault((placed.position, placed.object), placed)
     entries = [e for e in skipped if e.type != "release" or (e.kind, re.split("[ /]", e.name)[-1]) not in followed]
     for index, entry in enumerate(entries):
         if origin := origins.get(entry.path):
@@ -85,6 +86,11 @@ class _Origin:
         has_variable = "${" in "".join(self._lines[finding.line - 1 : last])
         if has_variable and (self._rendering.release.variables is not None or finding.rule in {UNREADABLE, REFUSED}):
             return f"{finding.field} has a variable whose value is not in the files"
+        has_defaults = self._package.file.name == CHART and self._rendering.release.path is None
+        if has_defaults and node and finding.rule is REFUSED:
+            values = [node, *node.entries.values()] if finding.code == "missing-field" else [node]
+            if any(not v.value or _PART_IS_EMPTY.search(v.text() or "") for v in values if v.value != 0):
+                return NEEDS_VALUE
         if finding.rule is UNREADABLE:
             return "its rendered manifests cannot be read"
         if finding.rule is REMOVED and re.search(r"Capabilities|apiVersion: *\{\{", text_of(Path(path))):
@@ -104,9 +110,7 @@ class _Origin:
         best: tuple[tuple[int, bool, int], Position] = (0, False, 0), (str(fallback), 1, 1)
         for file, source in self._sources:
             source_name = source.text("metadata", "name") or ""
-            is_same = (
-                source_name in (root.text("metadata", "name") or "") or "${" in source_name
-            )  # the name may have got a prefix
+            is_same = source_name in (root.text("metadata", "name") or "") or "${" in source_name  # or has a prefix
             if source_name and is_same and source.text("kind") == root.text("kind"):
                 depth, node = _descend(source, steps)
                 position = node.key_place if field.key_place == (line, column) or depth < len(steps) else node.place

@@ -30,11 +30,10 @@ def _not_checked(result: Result) -> Iterator[str]:
     yield from result.notes
     yield from _skipped_lines(result.skipped)
     if result.nothing_checked:
-        yield "nothing was checked: no rule applies to any of the objects"
+        yield "nothing was checked" + ": no rule applies to any of the objects" * bool(result.objects)
     if result.unknown:
         count = len(result.unknown)
-        plural = "s" if count > 1 else ""
-        yield f"{count} result{plural} unknown from the manifests alone: --format json gives the reasons"
+        yield f"{count} result{'s' * (count > 1)} unknown from the manifests alone: --format json gives the reasons"
     if result.judged:
         yield f"not checked, because they need a cluster: {', '.join(rules.NEED_A_CLUSTER)}"
 

@@ -14,7 +14,7 @@ from typing import Any
 from pytest_k8sha.core import commands, limits, processes, temporary
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.rules.lint.api_versions import SERVED
-from pytest_k8sha.rules.lint.skipped import ReleaseKind
+from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE, ReleaseKind
 from pytest_k8sha.rules.lint.unrendered import CHART, Package, real_path
 
 TIMEOUT = 60.0
@@ -22,7 +22,7 @@ OUTPUT_SIZE = 32 * limits.MIB
 
 _OFFLINE = {"KUBECONFIG": os.devnull, "KUBERNETES_MASTER": "none://none", "GIT_ALLOW_PROTOCOL": "none"}
 """Some distributions of kubectl ask the default server for its version, whatever the subcommand."""
-_REASONS = {"missing in charts/": "a dependency is not in charts/", "execution error at": "a template needs a value"}
+_REASONS = {"missing in charts/": "a dependency is not in charts/", "execution error at": NEEDS_VALUE}
 
 
 @dataclass(frozen=True)
@@ -61,6 +61,10 @@ def render(package: Package, folder: Path, release: Release) -> tuple[str, str]:
         with temporary.folder() as scratch:
             candidates = (_helm if is_chart else _kustomize)(package, folder, release, scratch)
             text, reason = _run(candidates)
+            examples = sorted(folder.glob("ci/*-values.yaml"))  # the convention of chart-testing
+            if reason and is_chart and examples and release.path is None:
+                text, again = _run(_helm(package, folder, Release(values=[f"ci/{examples[0].name}"]), scratch))
+                reason = again and reason
     return text, reason and f"{reason}; run `{commands.command(template, options, folder)} | k8sha lint -`"
 
 
@@ -75,11 +79,8 @@ def _helm(package: Package, folder: Path, release: Release, scratch: Path) -> li
     quoted = ['"' + str(file).replace('"', '""') + '"' for file in files]  # helm reads the option as CSV
     options = commands.options(namespace=release.namespace or "default", values=quoted, api_versions=kinds)
     # Validation would download what values.schema.json refers to, also for packaged subcharts.
-    return [
-        commands.argv(
-            "helm template --skip-tests --skip-schema-validation=true {} {} {}", options, name, real_path(folder)
-        )
-    ]
+    template = "helm template --skip-tests --skip-schema-validation=true {} {} {}"
+    return [commands.argv(template, options, name, real_path(folder))]
 
 
 def _kustomize(package: Package, folder: Path, release: Release, scratch: Path) -> list[list[str]]:
@@ -91,10 +92,7 @@ def _kustomize(package: Package, folder: Path, release: Release, scratch: Path) 
         (scratch / "kustomization.yaml").write_text(json.dumps(overlay, ensure_ascii=False), errors="replace")
         target = scratch
     options = commands.options(load_restrictor="LoadRestrictionsNone")  # as Flux does
-    return [
-        commands.argv("kustomize build {} {}", options, target),
-        commands.argv("kubectl kustomize {} {}", options, target),
-    ]
+    return [commands.argv(line, options, target) for line in ("kustomize build {} {}", "kubectl kustomize {} {}")]
 
 
 def _run(candidates: Sequence[Sequence[str]]) -> tuple[str, str]:

@@ -17,10 +17,9 @@ from pytest_k8sha.rules.lint import renderers
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Release
 from pytest_k8sha.rules.lint.skipped import RELEASE_KINDS
-from pytest_k8sha.rules.lint.unrendered import CHART, Package, joined, kustomization_in, real_path, text_of
+from pytest_k8sha.rules.lint.unrendered import CHART, KIND, Package, joined, kustomization_in, real_path, text_of
 
 MAX_RELEASES = 1000
-_KIND = re.compile(r"^kind: *[\"']?(\w+)", re.MULTILINE)
 _CUSTOM_GROUP = re.compile(r"^apiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/", re.MULTILINE)
 _VARIABLE = re.compile(r"(?<!\$)\$\{(\w+)(?::?[=-]([^{}$]*))?\}")
 
@@ -41,16 +40,14 @@ class Rendering:
     def text(self) -> str:
         if self.output is None:
             return "\n---\n".join(map(text_of, self.package.manifests))
-        variables = self.release.variables or {}
-        return _VARIABLE.sub(
-            lambda m: variables[m[1]] or m[2] or "" if m[1] in variables else m[0], self.output.result()[0]
-        )
+        variables, text = self.release.variables or {}, self.output.result()[0]
+        return _VARIABLE.sub(lambda m: variables[m[1]] or m[2] or "" if m[1] in variables else m[0], text)
 
     @cached_property
     def _by_kind(self) -> dict[str, list[str]]:
         documents: dict[str, list[str]] = {}
         for text in re.split(r"(?m)^---", self.text):
-            documents.setdefault(match[1] if (match := _KIND.search(text)) else "", []).append(text)
+            documents.setdefault(match[1] if (match := KIND.search(text)) else "", []).append(text)
         return documents
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
@@ -168,9 +165,10 @@ def _package(folder: Path, release: Release) -> tuple[Package, Release]:
     package, overlay = next(Package.of(folder), None), dict(release.overlay)
     if package is None:
         files = [file for file in source.listing(folder).files if release.recursive or file.parent == folder]
-        names = (_resource(file.relative_to(folder), folder) for file in files if _KIND.search(text_of(file)))
+        names = (_resource(file.relative_to(folder), folder) for file in files if KIND.search(text_of(file)))
         package, overlay["resources"] = Package(folder), [f"./{name}" for name in dict.fromkeys(names) if name]
     package.add_fields(folder / CHART, overlay)
+    package.note_changes(folder / CHART, overlay)
     return package, replace(release, overlay=overlay)
 
 

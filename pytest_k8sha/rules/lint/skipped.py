@@ -39,7 +39,9 @@ RELEASES: Mapping[str, tuple[str, ...]] = _KindsByGroup()
 """The release kinds of all systems, by API group."""
 
 NOT_A_MANIFEST = "not a Kubernetes manifest"
-NOT_RENDERED = "the linter does not render what a release deploys; pipe the rendered manifests to k8sha lint -"
+NOT_RENDERED = "remote or generated; pipe the rendered manifests to k8sha lint -"
+NEEDS_VALUE = "needs a value"
+NO_OBJECTS = "no objects"
 NO_RULE = "no rule for the kind"
 FIELDS_ONLY = "only the fields were validated"
 TEMPLATE = "a template; lint the rendered file"
@@ -51,7 +53,8 @@ ENCRYPTED = "encrypted with SOPS"
 
 @dataclass(frozen=True, slots=True)
 class Skipped:
-    """``name`` is a path, or ``Kind namespace/name``. ``line`` counts from 1, and is 0 for a whole file or folder."""
+    """``name`` is a path, or ``Kind namespace/name``. ``line`` counts from 1, and is 0 for a whole file or folder.
+    In ``reason``, what to do follows a semicolon."""
 
     type: Literal["file", "folder", "chart", "kustomization", "release", "object", "variable"]
     name: str

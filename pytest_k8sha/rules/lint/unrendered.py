@@ -13,7 +13,6 @@ from os.path import isdir, isfile
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.engine import source
@@ -27,6 +26,10 @@ _RESOURCES = {"resources", "bases", "components"}
 _PLUGINS = {"generators", "transformers", "validators"}
 _PATCHES = {"path", "paths", "patches", "patchesstrategicmerge", "patchesjson6902", "replacements", "targetfilepath"}
 _DATA = {"configmapgenerator", "secretgenerator", "files", "envs", "env", "crds", "configurations", "openapi"}
+_HARMLESS = {"apiVersion", "kind", "metadata", "resources", "bases", "namespace", "patches", "configurations"}
+_HARMLESS |= {"generators", "generatorOptions", "configMapGenerator", "secretGenerator", "helmCharts", "helmGlobals"}
+"""The fields that change only the namespace of a resource, or that say which kinds they change."""
+KIND = re.compile(r"^kind: *[\"']?(\w+)", re.MULTILINE)
 _REMOTE = re.compile(r"^[^/]*[:@]|^github\.com|_git/|\.git\b", re.IGNORECASE)
 _ENCODED = re.compile(r"^%TAG|![<!]\S*(?:binary|%)", re.MULTILINE)
 
@@ -34,11 +37,13 @@ _ENCODED = re.compile(r"^%TAG|![<!]\S*(?:binary|%)", re.MULTILINE)
 @dataclass(eq=False)
 class Package:
     """A chart, a kustomization or a folder of manifests. ``file`` is its Chart.yaml or kustomization file, or the
-    folder. ``inputs`` has the real paths of all of its files, and ``obstacle`` says why it must not be rendered."""
+    folder. ``inputs`` has the real paths of all of its files, and ``obstacle`` says why it must not be rendered.
+    ``unchanged`` has the manifests that are deployed as they are, each with the namespace that it gets."""
 
     file: Path
     inputs: set[Path] = field(default_factory=set)
     manifests: list[Path] = field(default_factory=list)
+    unchanged: dict[Path, str] = field(default_factory=dict)
     patches: list[Path] = field(default_factory=list)
     kustomizations: list[Path] = field(default_factory=list)
     needs_rendering: bool = False
@@ -70,16 +75,25 @@ class Package:
             return {}
         self.inputs.add(real_path(file))
         self.kustomizations.append(file)
-        documents = self._documents(file)
+        documents, start = self._documents(file), len(self.manifests)
         for data in documents:
             self.add_fields(file, data)
+            self.note_changes(file, data, start)
         return next(iter(documents), {})
+
+    def note_changes(self, file: Path, data: dict[str, Any], start: int = 0) -> None:
+        """Updates ``unchanged`` for a kustomization that includes the manifests from position ``start``."""
+        kinds = _changed_kinds(file.parent, data)
+        for path in self.unchanged.keys() & self.manifests[start:]:
+            self.unchanged[path] = str(data.get("namespace") or self.unchanged[path])
+            if kinds is None or (kinds and kinds & {*KIND.findall(text_of(path))}):
+                del self.unchanged[path]
 
     def add_fields(self, file: Path, data: dict[str, Any]) -> None:
         """Adds what the fields of a kustomization refer to. Their paths are relative to the folder of ``file``."""
         self.needs_rendering |= not {*data} <= {"apiVersion", "kind", "metadata", "resources"}
         if any(key.casefold().startswith("helmchart") for key in data):
-            self.obstacle = "has helmCharts, which kustomize may download"
+            self.obstacle = "has helmCharts"
             self.options.add("--enable-helm")
         for key, name in _references("", data):
             if "\n" in name or name.startswith("{"):
@@ -98,6 +112,7 @@ class Package:
                 self.options.add("--load-restrictor=LoadRestrictionsNone")
             if real_path(path) not in self.inputs and key in _RESOURCES | _PATCHES:
                 (self.manifests if key in _RESOURCES else self.patches).append(path)
+                self.unchanged |= {path: ""} if key in _RESOURCES else {}
             self.inputs.add(real_path(path))
             if key in _PLUGINS:
                 self._add_plugins(file, text_of(path))
@@ -125,8 +140,7 @@ class Package:
         documents, mistakes = tree.parse(content)
         if mistakes or _ENCODED.search(content) or (text is None and not content):
             self.obstacle = "has a file that is empty, invalid or ambiguous"
-        if text is None and "{{" not in content:
-            self.problems += [FileProblem(str(file), m.line, m.field, m.message) for m in mistakes if m.fatal]
+        self.problems += syntax_errors(file, content) if mistakes and text is None else []
         return [document.root.plain() for document in documents if document.root.entries]
 
 
@@ -135,7 +149,6 @@ class Unrendered:
     """The ``files`` that are not linted on their own, and the ``roots``: the packages that no other one includes."""
 
     files: set[Path] = field(default_factory=set)
-    problems: list[FileProblem] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
     roots: list[Package] = field(default_factory=list)
 
@@ -171,6 +184,17 @@ def not_checked(package: Package, reason: str) -> Skipped:
     return Skipped("chart" if package.file.name == CHART else "kustomization", name, reason, name)
 
 
+def _changed_kinds(folder: Path, data: dict[str, Any]) -> set[str] | None:
+    """Returns the kinds of the resources that a kustomization may change; None if it may change any."""
+    kinds = {"ConfigMap", "Secret"} if data.keys() & {"configMapGenerator", "secretGenerator"} else set()
+    with suppress(AttributeError, LookupError, TypeError):  # no schema has validated it
+        for patch in data.get("patches") or ():
+            text = patch.get("patch") or text_of(joined(folder, patch["path"]))
+            kinds |= {patch["target"]["kind"]} if "target" in patch else {*KIND.findall(text)} or {""}
+        return kinds if data.keys() <= _HARMLESS and all(kind.isalnum() for kind in kinds) else None
+    return None
+
+
 def _is_chart_crd(file: Path) -> bool:
     """Whether a file is in the folder of a chart that Helm applies without rendering."""
     return any(folder.name == "crds" and isfile(folder.parent / CHART) for folder in file.parents)
@@ -198,6 +222,11 @@ def _may_be_added_later(path: Path) -> bool:
     return bool(re.search(r"[${<]", str(path))) or any(fnmatch(f"{real}/", f"*/{p}/*") for p in patterns if p)
 
 
+def syntax_errors(file: Path, text: str) -> list[FileProblem]:
+    mistakes = tree.parse(text)[1] if "{{" not in text else ()
+    return [FileProblem(str(file), m.line, m.field, m.message) for m in mistakes if m.fatal]
+
+
 def kustomization_in(folder: Path) -> Path | None:
     return next((folder / name for name in KUSTOMIZATIONS if isfile(folder / name)), None)
 
@@ -217,8 +246,3 @@ def joined(folder: Path, name: str) -> Path:
 
 def real_path(path: Path) -> Path:
     return Path(os.path.realpath(path))  # unlike Path.resolve, it accepts a loop of links
-
-
-def argument(path: Path | str) -> str:
-    """Quotes a path as one argument of a shell command."""
-    return commands.command("{}", Path(path))

@@ -21,9 +21,8 @@ def _kustomization(obj: dict[str, Any], objects: Objects) -> Release:
         references = post_build.get("substituteFrom") or []
         layers = [*(_data(reference, objects) for reference in references), post_build.get("substitute") or {}]
         variables = {name: str(value) for layer in layers for name, value in layer.items()}
-    return Release(
-        _path(spec["sourceRef"], spec.get("path") or ".", objects), namespace, overlay=overlay, variables=variables
-    )
+    path = _path(spec["sourceRef"], spec.get("path") or ".", objects)
+    return Release(path, namespace, overlay=overlay, variables=variables)
 
 
 def _helm_release(obj: dict[str, Any], objects: Objects) -> Release:
@@ -52,10 +51,8 @@ def _application(obj: dict[str, Any], _: Objects) -> Release:
     if path == "." or "plugin" in source or {*helm, *kustomize, *directory} - supported:
         return Release(namespace=namespace)
     inline = [document.root.plain() for document in tree.parse(helm.get("values") or "")[0] if document.root.entries]
-    values = [
-        *map(str, helm.get("valueFiles") or []),
-        *([dict(helm["valuesObject"])] if "valuesObject" in helm else inline),
-    ]
+    inline = [dict(helm["valuesObject"])] if "valuesObject" in helm else inline
+    values = [*map(str, helm.get("valueFiles") or []), *inline]
     name = str(helm.get("releaseName") or obj["metadata"]["name"])
     return Release(path, namespace, name, overlay, values, recursive=bool(directory.get("recurse")))
 
@@ -67,9 +64,8 @@ def _overlay(spec: dict[str, Any], other: str) -> dict[str, Any]:
 
 def _data(reference: dict[str, Any], objects: Objects) -> dict[str, Any]:
     """Returns the data of a ConfigMap. Secrets are never read."""
-    return (
-        _object("ConfigMap", reference["name"], objects).get("data") or {} if reference["kind"] == "ConfigMap" else {}
-    )
+    config_map = _object("ConfigMap", reference["name"], objects) if reference["kind"] == "ConfigMap" else {}
+    return config_map.get("data") or {}
 
 
 def _object(kind: str, name: str, objects: Objects) -> dict[str, Any]:

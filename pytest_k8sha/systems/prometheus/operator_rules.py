@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, labels_of, selects, value_at
+from pytest_k8sha.extension import FieldPath, ObjectRef, labels_of, selects, value_at
 from pytest_k8sha.systems.prometheus import GROUP, fields, rule_groups, scrape_rules
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUSED
@@ -53,9 +53,10 @@ def why_not_selected(server: Object, obj: Object, scope: Scope) -> str:
 
 
 def selection(obj: Object, scope: Scope) -> Iterator[Finding]:
-    reasons = [why_not_selected(server, obj, scope) for server in servers_for(obj, scope)]
-    at = FieldPath(obj, ("metadata", "name"))
-    if reasons and all(reasons):
+    servers, at = servers_for(obj, scope), FieldPath(obj, ("metadata", "name"))
+    reasons, refs = [why_not_selected(server, obj, scope) for server in servers], {*map(ObjectRef.of, servers)}
+    others = [s for k in SELECTED_BY[obj["kind"]][1] for s in scope.anywhere(GROUP, k) if ObjectRef.of(s) not in refs]
+    if reasons and all(reasons) and all(why_not_selected(server, obj, scope) for server in others):
         remedy = "give it the labels and the namespace that a server selects"
         yield UNUSED.failed("not-selected", at, f"no server loads it: {'; '.join(reasons[:3])}", remedy)
     elif not reasons and obj["kind"] == "PrometheusRule" and not labels_of(obj):

@@ -77,7 +77,7 @@ def test_advice_fails_the_default_but_not_the_gate() -> None:
     k8sha("lint", ".", code=1)
     output = k8sha("lint", ".", *BROKEN, "--strict")
     assert len(output.splitlines()) <= 4
-    assert output.count("single-replica") == 1
+    assert "also: " not in output
 
 
 def test_what_is_broken_is_shown_in_full_and_first() -> None:
@@ -94,7 +94,8 @@ def test_an_entry_point_comes_before_another_workload() -> None:
     store = workload("store")
     store[1]["spec"]["type"] = "LoadBalancer"
     write("app.yaml", *workload("api"), *store)
-    output = k8sha("lint", ".", *BROKEN)
+    Path("../base.json").write_text('{"findings": []}')
+    output = k8sha("lint", ".", *BROKEN, "--baseline", "../base.json")
     assert "shop/store" in output
     assert "shop/api" not in output
 
@@ -319,3 +320,59 @@ def test_without_an_earlier_result_the_gate_does_not_pass() -> None:
     k8sha("lint", ".", "--since", "HEAD", code=1)
     commit()
     assert "shallow" in k8sha("lint", ".", "--since", "HEAD~1", code=2)
+
+
+@pytest.mark.skipif(not (shutil.which("kubectl") or shutil.which("kustomize")), reason="needs kubectl or kustomize")
+def test_an_exception_for_one_overlay_covers_no_other() -> None:
+    """The text has what they share only once."""
+    write("base/app.yaml", *workload(), service("public", "webb"))
+    write("base/kustomization.yaml", {"resources": ["app.yaml"]})
+    for name in ("dev", "prod"):
+        write(f"{name}/kustomization.yaml", {"resources": ["../base"], "namespace": name})
+    assert k8sha("lint", ".", *BROKEN, code=1).count("AVL-SEL-001") == 1
+    k8sha("accept", "selects-nothing", "--lint", ".", "--namespace", "dev", *TERMS)
+    assert "prod/public" in k8sha("lint", ".", *BROKEN, code=1)
+    k8sha("accept", "selects-nothing", "--lint", ".", "--namespace", "prod", *TERMS)
+    k8sha("lint", ".", *BROKEN)
+
+
+def test_only_a_likely_fault_gets_a_line() -> None:
+    spec = {"selector": {"matchLabels": {"app": "cart"}}, "maxUnavailable": 0}
+    budget = {**service("cart", "cart"), "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "spec": spec}
+    write("app.yaml", *workload(), *workload("cart", replicas=2), budget)
+    (line,) = (line for line in k8sha("lint", ".", *BROKEN).splitlines() if line.startswith("also: "))
+    assert "blocks-drain" in line
+
+
+@pytest.mark.parametrize(("name", "code"), [("readynessProbe", 1), ("nodeSelector", 1), ("restartPolicyLimits", 0)])
+def test_a_misspelt_or_misplaced_field_is_broken(name: str, code: int) -> None:
+    """Another field may be that of a newer Kubernetes. By default, all are warnings."""
+    write("app.yaml", *workload(replicas=2, **{name: {"a": "b"}}))
+    assert "LNT-003" in k8sha("lint", ".", *BROKEN, code=code)
+    assert [f["severity"] for f in linted(".", *BROKEN, code=code)["findings"] if f["rule"] == "LNT-003"] == ["warning"]
+
+
+@pytest.mark.parametrize(("name", "code"), [("REPLACEME", 0), ("<name>", 0), ("web-YOUR-STAGE", 0), ("Web", 1)])
+def test_a_placeholder_is_not_checked(name: str, code: int) -> None:
+    write("app.yaml", service(name, "web"))
+    assert ("not checked: app.yaml" in k8sha("lint", ".", *BROKEN, code=code)) == (not code)
+    k8sha("lint", ".", code=1)
+
+
+def test_test_data_fails_the_gate_only_if_it_is_named() -> None:
+    write("pkg/testdata/app.yaml", *workload(replicas="two"))
+    assert "not checked: pkg/testdata" in k8sha("lint", ".", *BROKEN)
+    k8sha("lint", "pkg/testdata", *BROKEN, code=1)
+    k8sha("lint", ".", code=1)
+
+
+def test_a_monitor_is_used_if_the_server_of_another_folder_selects_it() -> None:
+    def monitoring(kind: str, name: str, **spec: Any) -> dict[str, Any]:
+        return {**service(name, ""), "apiVersion": "monitoring.coreos.com/v1", "kind": kind, "spec": spec}
+
+    write("examples/monitor.yaml", monitoring("ServiceMonitor", "web", selector={}, endpoints=[{"port": "http"}]))
+    write("examples/server.yaml", monitoring("Prometheus", "a", serviceMonitorSelector={"matchLabels": {"a": "b"}}))
+    assert "LNT-072" in k8sha("lint", ".", *BROKEN)
+    write("main/server.yaml", monitoring("Prometheus", "main", serviceMonitorSelector={}))
+    write("main/kustomization.yaml", {"resources": ["server.yaml"]})
+    assert "LNT-072" not in k8sha("lint", ".", *BROKEN)

@@ -58,8 +58,8 @@ class Rule(str):
 
     ``fix`` describes what ``--fix`` does, and is empty if a person must decide. ``page`` is the rule's documentation,
     if that is not a section of a generated reference. An error of an LNT rule proves that something is broken: it is
-    refused, or can never start, route, fire or restore. ``not_broken`` has the cause codes of the errors that do not.
-    """
+    refused, or can never start, route, fire or restore. ``not_broken`` has the cause codes of the errors that do not,
+    and of the warnings that are only advice."""
 
     id: str
     severity: Severity
@@ -146,6 +146,9 @@ class LintFinding:
     outcome: core.Finding | None = None
     """The finding as it would be on a cluster, where the rule is a check. ``purpose`` is that of its workload."""
     purpose: Purpose | None = None
+    occurrence: int = 1
+    """Counts the objects that one rendering of a template gives this finding."""
+    has_placeholder: bool = False
     strict: bool = False
     """Whether it is a warning that ``--strict`` made an error."""
     id: str = ""
@@ -169,9 +172,14 @@ class LintFinding:
         return "warning" if self.strict else self.severity
 
     @property
+    def position(self) -> tuple[str | int, ...]:
+        """What is the same for a finding that several overlays share."""
+        return self.path, self.line, self.column, self.field, self.rule.id, self.code, self.severity, self.occurrence
+
+    @property
     def is_unchecked(self) -> bool:
         """Whether it is about input that could not be checked, and that may well be correct."""
-        return self.code in UNCHECKED
+        return self.code in UNCHECKED or self.has_placeholder
 
     @property
     def broken(self) -> bool:

@@ -72,7 +72,7 @@ def apart_by_comments(findings: list[LintFinding], lines: list[str]) -> tuple[li
         return {id_ for line in comments if (match := _ALLOW.search(line)) for id_ in re.findall(_ID, match[1])}
 
     for finding in findings:
-        is_allowed = finding.rule.id in allowed_on(finding.line) and finding.rule is not UNREADABLE
+        is_allowed = finding.rule.id in allowed_on(finding.line) and finding.rule not in {UNREADABLE, "LNT-001"}
         (allowed if is_allowed else kept).append(finding)
     return kept, allowed
 

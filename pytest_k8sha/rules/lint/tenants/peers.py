@@ -21,6 +21,7 @@ PEERS = Rule(
     "A NetworkPolicy peer that selects other pods than it seems to",
     "The policy drops traffic that the pods need, such as DNS, or allows connections with other tenants.",
     "select each peer by kubernetes.io/metadata.name and by the labels of its pods",
+    not_broken=("all-namespaces",),
 )
 
 NAME_LABEL = "kubernetes.io/metadata.name"

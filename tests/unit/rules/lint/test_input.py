@@ -64,7 +64,8 @@ def test_a_file_that_no_kustomization_includes_is_judged(tmp_path: Path, monkeyp
     assert {(f.rule.id, Path(f.path).name) for f in result.findings if f.severity == "error"} == {
         ("AVL-WRK-001", "WEB.YAML")
     }
-    assert not_judged(result) == {("kustomization", str(folder)), ("kustomization", str(folder / "extra"))}
+    unrendered = {("kustomization", str(folder)), ("kustomization", str(folder / "extra"))}
+    assert not_judged(result) == {*unrendered, ("release", "HelmRelease shop/db")}
     assert lint(files.read([folder / "shop" / "app"])).exit_code == 1
 
 

@@ -12,6 +12,7 @@ import pytest
 from pytest_k8sha.core import processes
 from pytest_k8sha.rules.lint import files, renderers
 from pytest_k8sha.rules.lint.linter import Result, lint
+from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE
 from tests.third_party import program
 from tests.unit.rules.lint.test_files import run, written
 
@@ -49,7 +50,7 @@ def no_program_runs(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def linted(folder: Path) -> Result:
-    return lint(files.read([folder]))
+    return lint(files.read([folder])).merged()
 
 
 def places(result: Result, folder: Path, rule: str) -> list[str]:
@@ -153,7 +154,7 @@ def test_a_missing_resource_is_an_error_unless_git_ignores_it(tmp_path: Path) ->
     folder = written(tmp_path, kustomization_yaml="resources:\n- web.yaml\n- secret.yaml\n", web_yaml=WEB)
     assert places(linted(folder), folder, "LNT-001") == ["kustomization.yaml:3"]
     (folder / ".gitignore").write_text("secret*\n")
-    assert linted(folder).findings == []
+    assert places(linted(folder), folder, "LNT-001") == []
 
 
 def test_a_chart_is_rendered_once_and_a_finding_is_in_its_template(tmp_path: Path) -> None:
@@ -185,7 +186,7 @@ def test_a_chart_is_rendered_once_and_a_finding_is_in_its_template(tmp_path: Pat
 @pytest.mark.usefixtures("kustomize")
 def test_a_program_has_limits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, value: float) -> None:
     monkeypatch.setattr(renderers, name, value)
-    result = linted(written(tmp_path, kustomization_yaml="namespace: a\nresources: [web.yaml]\n", web_yaml=WEB))
+    result = linted(written(tmp_path, kustomization_yaml="namePrefix: a\nresources: [web.yaml]\n", web_yaml=WEB))
     assert (unrendered(result), result.findings) == ([tmp_path.name], [])
 
 
@@ -231,3 +232,53 @@ def test_a_release_renders_its_local_chart_with_its_values(tmp_path: Path, tool:
     )
     found = {(f.rule.id, str(f.object)) for f in linted(folder).findings if f.field == "spec.replicas"}
     assert found == {("AVL-WRK-002", "Deployment shop/web")}
+
+
+@pytest.mark.usefixtures("no_program_runs")
+@pytest.mark.parametrize(
+    ("fields", "is_linted"),
+    [
+        ("", True),
+        ("patches: [{target: {kind: Service}, patch: '[]'}]", True),
+        ("patches: [{target: {kind: Deployment}, patch: '[]'}]", False),
+        ("patches: [{target: {name: web}, patch: '[]'}]", False),
+        ("patches: [{path: patch.yaml}]", False),
+        ("replicas: [{name: web, count: 3}]", False),
+        ("components: ['https://git.example.com/a']", False),
+    ],
+)
+def test_a_local_file_is_linted_without_rendering_unless_it_may_change(
+    tmp_path: Path, fields: str, is_linted: bool
+) -> None:
+    """The chart may have the pods of a Service."""
+    folder = written(
+        tmp_path,
+        prod__kustomization_yaml=f"namespace: shop\nresources: [../base]\nhelmCharts: [{{name: a}}]\n{fields}\n",
+        base__kustomization_yaml="resources: [web.yaml, service.yaml]\n",
+        base__web_yaml=WEB,
+        base__service_yaml=SERVICE % ("web", "webb"),
+        **({"prod__patch_yaml": PATCH % 3} if "patch.yaml" in fields else {}),
+    )
+    result = linted(folder)
+    errors = [(f.rule.id, str(f.object)) for f in result.findings if f.severity == "error"]
+    assert errors == [("AVL-WRK-001", "Deployment shop/web")] * is_linted
+    assert unrendered(result) == ["prod"]
+
+
+@pytest.mark.parametrize(("value", "is_refused"), [('""', False), ("Not_Valid", True)])
+def test_an_empty_default_value_proves_no_fault(tmp_path: Path, value: str, is_refused: bool) -> None:
+    program("helm")
+    template = WEB.replace("- name: web", "- name: {{ .Values.name | quote }}")
+    folder = written(tmp_path, Chart_yaml=CHART, values_yaml=f"name: {value}\n", templates__web_yaml=template)
+    result = linted(folder)
+    assert bool(places(result, folder, "LNT-002")) == is_refused
+    assert any(entry.reason == NEEDS_VALUE for entry in result.skipped) != is_refused
+
+
+def test_a_chart_that_needs_a_value_gets_those_of_its_first_test(tmp_path: Path) -> None:
+    program("helm")
+    template = TEMPLATE.replace(".Values.replicas", 'required "set it" .Values.replicas')
+    folder = written(tmp_path, Chart_yaml=CHART, templates__web_yaml=template)
+    assert unrendered(linted(folder)) == [folder.name]
+    written(folder, **{"ci__a-values_yaml": "replicas: 1\n", "ci__b-values_yaml": "replicas: 2\n"})
+    assert places(linted(folder), folder, "AVL-WRK-001") == ["templates/web.yaml:7"]
