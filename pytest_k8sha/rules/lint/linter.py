@@ -73,7 +73,7 @@ class Result(LintResult):
 
     def fails(self, finding: LintFinding) -> bool:
         """Whether a finding fails a gate."""
-        counts = finding.broken if self.fail_on == "broken" else finding.severity == "error"
+        counts = finding.broken or self.fail_on == finding.severity
         return finding.code == NO_INPUT or (counts and not finding.is_unchecked and finding.new is not False)
 
     def merged(self) -> Result:

@@ -350,6 +350,8 @@ def test_a_misspelt_or_misplaced_field_is_broken(name: str, code: int) -> None:
     write("app.yaml", *workload(replicas=2, **{name: {"a": "b"}}))
     assert "LNT-003" in k8sha("lint", ".", *BROKEN, code=code)
     assert [f["severity"] for f in linted(".", *BROKEN, code=code)["findings"] if f["rule"] == "LNT-003"] == ["warning"]
+    git("init", "-q")
+    assert ("warning: LNT-003" in k8sha("lint", ".", "--since", "HEAD", code=code)) == bool(code)
 
 
 @pytest.mark.parametrize(("name", "code"), [("REPLACEME", 0), ("<name>", 0), ("web-YOUR-STAGE", 0), ("Web", 1)])
