@@ -92,8 +92,7 @@ def lint(
         raise UsageError("--since needs a revision, and excludes --baseline and the standard input", value=since)
     if "new" in fail_on and not (baseline or since):
         raise UsageError("--fail-on new needs an earlier result", remedy="add --since REVISION or --baseline FILE")
-    accepting = options.read_exceptions(exceptions) if exceptions or options.EXCEPTIONS.exists() else None
-    rules = accepting[1] if accepting else []
+    _, rules = ((exceptions or options.EXCEPTIONS.exists()) and options.read_exceptions(exceptions)) or (None, [])
 
     counted = "broken" if "broken" in fail_on and "error" not in fail_on else "error"
     run = partial(run_linter, paths, namespace, strict=strict, test_data=counted == "error")

@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from difflib import get_close_matches
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import object_types
+from pytest_k8sha.rules.lint.engine.finding import LintFinding, without_indexes
 from pytest_k8sha.rules.lint.engine.shapes import Shape
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.engine.finding import LintFinding
 
 SCALARS = {"str": "text", "int": "int", "float": "number", "bool": "bool", "bytes": "text"}
 SCALARS |= {"quantity": "quantity", "int-or-text": "int-or-text"}
@@ -48,7 +45,7 @@ def rated(finding: LintFinding, shape: Shape) -> LintFinding:
     """An unknown field is broken if the kind has it elsewhere or in a similar spelling. Any other may be newer."""
     name, paths = finding.field.rpartition(".")[2], dict(_paths(shape, ""))
     if candidates := [path for path, last in paths.items() if last == name]:
-        nearest = get_close_matches(finding.field, candidates, n=1, cutoff=0)[0]
+        nearest = get_close_matches(without_indexes(finding.field), candidates, n=1, cutoff=0)[0]
         finding = replace(finding, remedy=f"move it to {nearest}, or {finding.remedy}")
     cutoff = 1 - 2 / max(len(name), 10)  # about two letters
     is_near = get_close_matches(name.lower(), {*map(str.lower, paths.values())}, cutoff=cutoff)

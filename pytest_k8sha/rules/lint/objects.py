@@ -8,11 +8,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import api_versions, constraints, kinds, resource_fields, secret_values, skipped
@@ -22,6 +20,7 @@ from pytest_k8sha.rules.lint.engine.documents import TWICE, objects
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report, Rule
 from pytest_k8sha.rules.lint.files import STDIN, Text
 from pytest_k8sha.rules.lint.skipped import Skipped
+from pytest_k8sha.rules.lint.unrendered import argument
 from pytest_k8sha.rules.lint.variables import Variables
 
 if TYPE_CHECKING:
@@ -325,7 +324,7 @@ def _unresolved(manifest: Manifest, node: tree.Node) -> LintFinding:
     """Reports a variable such as ``${REPLICAS}`` in a non-string field. GNU envsubst supports only the simplest
     form."""
     tool = "flux envsubst" if re.search(r"\$\{\w+[^\w}]", node.raw) else "envsubst"
-    command = f"… | {tool}" if manifest.path == STDIN else f"{tool} < {commands.command('{}', Path(manifest.path))}"
+    command = f"… | {tool}" if manifest.path == STDIN else f"{tool} < {argument(manifest.path)}"
     message = f"it has the variable {Variables.describe(node)} and was not rendered: {command} | k8sha lint -"
     remedy = "export the variables and substitute them, or give each a default, as in ${replicas:=3}"
     return LintFinding(manifest.path, *node.place, UNREADABLE, UNREADABLE.severity, node.field, message, remedy)

@@ -82,14 +82,13 @@ def groups(roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[
     folders: dict[Path, list[Path]] = {}
     for file in files:
         folders.setdefault(file.parent, []).append(file)
-    plain = [Package(folder, {*map(real_path, members)}, members) for folder, members in folders.items()]
+    plain = [Rendering(Package(at, {*map(real_path, paths)}, paths), Release(), None) for at, paths in folders.items()]
     pool = ThreadPoolExecutor(min(8, os.cpu_count() or 1))
     try:
         repository = _Repository(pool, [Path.cwd(), *map(real_path, arguments)])
         starts = [repository.start(root, root.file.parent, Release()) for root in roots]
         candidates = [repository.follow(start) for start in starts]
-        followed = (repository.follow(Rendering(package, Release(), None)) for package in plain)
-        candidates += [group for group in followed if group.followed]
+        candidates += [group for group in map(repository.follow, plain) if group.followed]
     finally:
         pool.shutdown(cancel_futures=True)
     kept, deployed = set(), set[Path]()

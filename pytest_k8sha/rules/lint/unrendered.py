@@ -13,6 +13,7 @@ from os.path import isdir, isfile
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.engine import source
@@ -149,6 +150,7 @@ class Unrendered:
     """The ``files`` that are not linted on their own, and the ``roots``: the packages that no other one includes."""
 
     files: set[Path] = field(default_factory=set)
+    problems: list[FileProblem] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
     roots: list[Package] = field(default_factory=list)
 
@@ -169,8 +171,7 @@ def find(files: Collection[Path], explicit: Collection[Path]) -> Unrendered:
         if package.inputs & candidates and real_path(package.file) not in included:
             included |= package.inputs
             if package.is_component:
-                is_chart = package.file.name == CHART
-                reason = "a library chart has no manifests" if is_chart else "not included by any of the others"
+                reason = "a library chart" if package.file.name == CHART else "not included by any of the others"
                 result.skipped.append(not_checked(package, reason))
             else:
                 result.roots.append(package)
@@ -246,3 +247,8 @@ def joined(folder: Path, name: str) -> Path:
 
 def real_path(path: Path) -> Path:
     return Path(os.path.realpath(path))  # unlike Path.resolve, it accepts a loop of links
+
+
+def argument(path: Path | str) -> str:
+    """Quotes a path as one argument of a shell command."""
+    return commands.command("{}", Path(path))
