@@ -220,6 +220,7 @@ NAMES = {
         "DEFINITION": "rules.lint.tenants.definitions:DEFINITION",
         "RULES": "_compat.lint_tables:TENANCY_RULES",
     },
+    "systems.kubeadm.lint_rules": {"ELECTION": "_compat.constants:ELECTION", "JITTER": "_compat.constants:JITTER"},
     "systems.istio.mesh_objects": {
         "NO_FAILOVER": "systems.istio.destinations:NO_FAILOVER",
         "TEST_TRAFFIC": "systems.istio.routes:TEST_TRAFFIC",

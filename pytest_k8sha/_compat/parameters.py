@@ -108,6 +108,7 @@ PARAMETERS = {
     "systems.haproxy.example.environment": "ExampleEnvironment(told=plan_patches,words=service_args)",
     "systems.haproxy.example.settings": "Settings(patience=timeout)",
     "systems.haproxy.example.service": "Service.answer(asked=request) ConfigMapRecords(patience=timeout)",
+    "systems.istio.routes": "gateway(_=scope)",
     "systems.kind.engine": "Engine.find(wanted=preferred)",
     "systems.kind.logs": "Logs(place=cluster_folder)",
     "systems.mcs_api.checks": "judge_exports(found=survey) judge_imports,look(seen=fleet_state)",

@@ -35,17 +35,8 @@ SERVED = {kind: version for version, kinds in _KINDS.items() for kind in kinds.s
 GROUPS = frozenset({"extensions", *(version.rpartition("/")[0] for version in _KINDS)})
 
 UNCHANGED = frozenset(
-    [
-        "Deployment",
-        "StatefulSet",
-        "DaemonSet",
-        "PodDisruptionBudget",
-        "CronJob",
-        "Role",
-        "ClusterRole",
-        "RoleBinding",
-        "ClusterRoleBinding",
-    ]
+    f"{_KINDS['apps/v1']} {_KINDS['rbac.authorization.k8s.io/v1']} PodDisruptionBudget CronJob NetworkPolicy "
+    "IngressClass PriorityClass StorageClass".split()
 )
 """Kinds whose earlier versions have the same fields."""
 

@@ -17,7 +17,7 @@ from pytest_k8sha.rules.lint.engine.finding import LintFinding, source_of
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.relations import evaluation, schema
 from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
-from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
+from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, ports, roles
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -33,6 +33,7 @@ BUILT_IN = LintRules.of(
     health_checks,
     container_spec,
     limits,
+    ports,
     peers,
     roles,
     definitions,
@@ -50,7 +51,7 @@ class Inputs:
 
     @cached_property
     def relations(self) -> list[schema.Declared]:
-        return schema.declared_for({group for (group, _), (obj, *_) in self.by_kind.items() if _is_custom(obj)})
+        return schema.declared_for({group for (group, _), (obj, *_) in self.by_kind.items() if is_custom(obj)})
 
     @cached_property
     def counts(self) -> Counter[tuple[schema.Kind, str]]:
@@ -58,7 +59,7 @@ class Inputs:
         return Counter((kind, obj["metadata"].get("name")) for kind, objects in self.by_kind.items() for obj in objects)
 
 
-def _is_custom(obj: Object) -> bool:
+def is_custom(obj: Object) -> bool:
     return "." in obj["apiVersion"] and not class_of(obj["apiVersion"], obj["kind"])
 
 
@@ -99,9 +100,10 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
                     mistakes += rule(obj, scope)
                 except (AttributeError, LookupError, TypeError, ValueError):  # no schema validates custom resources
                     outcome.unknown.append((IGNORED.id, _subject(manifest), "a field has an unexpected type"))
-                if _is_custom(obj):
+                if is_custom(obj):
                     outcome.checked.append(manifest)
     mistakes += _relations(applied, inputs, outcome)
+    mistakes += [*limits.refused_pods(applied, scope), *ports.service_ports(applied, scope)]
     for config_map in scope.objects("", "ConfigMap"):
         if (embedded := lint_config_map(config_map, scope)) is not None:
             mistakes += embedded
@@ -119,7 +121,8 @@ def _relations(applied: ManifestSet, inputs: Inputs, outcome: Outcome) -> list[F
     rules = {rule.id: rule for entry in inputs.rules for declared in entry.declarations for rule in declared.rules}
     result = evaluation.Evaluation(rules)
     evaluation.evaluate(applied, inputs.relations, inputs.counts, result)
-    outcome.checked += {id(m): m for m in result.checked if _is_custom(m.data)}.values()
+    checked = {id(obj) for obj in result.checked if is_custom(obj)}
+    outcome.checked += [manifest for manifest in applied.manifests if id(manifest.data) in checked]
     for link in {(link.kind, link.namespace, link.name): link for link in result.unresolved}.values():
         reason = f"the manifests do not have the {link.kind[1]} {link.name} that it refers to"
         outcome.unknown.append((evaluation.UNRESOLVED.id, _subject(link.source), reason))

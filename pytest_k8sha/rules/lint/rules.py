@@ -10,15 +10,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Severity as CheckSeverity
 from pytest_k8sha.rules.check_index import bundled_checks, installed_checks
-from pytest_k8sha.rules.lint import api_versions
 from pytest_k8sha.rules.lint.engine.finding import Rule, Severity
+from pytest_k8sha.rules.lint.rule_runner import is_custom
 from pytest_k8sha.rules.system_checks import checks_by_id
 from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
 
     Judge = Callable[[ManifestSet], Iterable[Finding]]
 
@@ -58,17 +57,13 @@ def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
         except NotEvaluated:  # there is no subject
             continue
     # Without a custom resource, the checks of the systems are not imported.
-    if custom := [manifest for manifest in applied.manifests if _is_custom_resource(manifest)]:
+    if custom := [manifest for manifest in applied.manifests if is_custom(manifest.data)]:
         for check, (_, function) in checks_by_id().items():
             if (resource_rule := resource_rule_of(function)) is None:
                 continue
             for manifest in custom:
                 if (manifest.data["apiVersion"], manifest.kind) == (resource_rule.api_version, resource_rule.kind):
                     yield from ((check, result) for result in resource_rule.evaluate(manifest.data))
-
-
-def _is_custom_resource(manifest: Manifest) -> bool:
-    return "." in manifest.group and not api_versions.class_of(str(manifest.data["apiVersion"]), manifest.kind)
 
 
 @cache

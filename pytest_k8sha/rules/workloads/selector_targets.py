@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from difflib import SequenceMatcher, get_close_matches
 from functools import cached_property, lru_cache
 from itertools import islice
@@ -22,6 +23,7 @@ from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
@@ -100,11 +102,27 @@ def _selectors_in(manifests: Manifests) -> Iterator[Finding]:
     for finding in selectors(inventory):
         if finding.object and finding.location.field.startswith("spec.selector"):
             namespace = finding.object.namespace
-            if not manifests.shows_pods(namespace):
+            if other := next(_meant_namespaces(manifests, finding.object, selecting[finding.object]), None):
+                seen = f"its selector matches only pods of another namespace, {other}"
+                finding = replace(finding, seen=seen, remedy="if they are meant, move it there", severity="warning")
+            elif not manifests.shows_pods(namespace):
                 finding = finding.as_inconclusive(f"the manifests do not show all pods of {namespace}")
             elif later := manifests.later_labels(namespace, selecting[finding.object] or {}):
                 finding = finding.as_inconclusive(f"pods may get the label {', '.join(later)} while they run")
         yield finding
+
+
+def _meant_namespaces(manifests: Manifests, ref: ObjectRef, selector: Object | None) -> Iterator[str]:
+    """Those with matching pods that lack such an object. ``default`` may stand for one that is chosen later."""
+    indexes, is_service = manifests.inventory.indexes, ref.kind == "Service"
+    full = {"matchLabels": selector} if is_service else selector
+    for name in sorted({*indexes.workloads, *indexes.pods})[:200] if selector and ref.namespace != "default" else ():
+        pods = [w.labels for w in indexes.template_labels(name).select(full)] + [
+            *map(labels_of, indexes.pod_labels(name).select(full))
+        ]
+        rivals = (indexes.service_selectors if is_service else indexes.budget_selectors)(name)
+        if pods and name != "default" and manifests.shows_pods(name) and not rivals.matching(*pods):
+            yield name
 
 
 @check(

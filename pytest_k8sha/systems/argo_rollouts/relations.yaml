@@ -22,6 +22,17 @@ Rollout.argoproj.io:
     to: DestinationRule.networking.istio.io
     together: true
     effect: no traffic is shifted
+  - at: spec.strategy.canary.trafficRouting.istio.destinationRule.name
+    to: DestinationRule.networking.istio.io
+    member: "{canarySubsetName,stableSubsetName}"
+    requires: spec.subsets[].name
+    effect: no traffic is shifted
+  - at: spec.strategy.canary.trafficRouting.istio.{virtualService,virtualServices[]}.name
+    to: VirtualService.networking.istio.io
+    form: (?P<name>[a-z0-9-]+)(\.(?P<namespace>[a-z0-9-]+))?
+    member: routes[]
+    requires: spec.http[].name
+    effect: *invalid
   - at: spec.strategy.canary.trafficRouting.{nginx.stableIngress,nginx.stableIngresses[],alb.ingress}
     to: Ingress.networking.k8s.io
     together: true

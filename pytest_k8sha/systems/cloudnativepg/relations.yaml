@@ -1,6 +1,30 @@
 Backup.postgresql.cnpg.io ScheduledBackup.postgresql.cnpg.io Pooler.postgresql.cnpg.io Database.postgresql.cnpg.io Publication.postgresql.cnpg.io Subscription.postgresql.cnpg.io:
   references:
   - {at: spec.cluster.name, to: Cluster.postgresql.cnpg.io, together: true, effect: the operator never acts on it}
+Backup.postgresql.cnpg.io ScheduledBackup.postgresql.cnpg.io:
+  references:
+  - &method
+    at: spec{[!method],[method=barmanObjectStore]}.cluster.name
+    to: Cluster.postgresql.cnpg.io
+    requires: spec.backup.barmanObjectStore
+    effect: every backup with the default method, barmanObjectStore, fails
+    remedy: >-
+      set spec.method to one that the Cluster is configured for, or configure this one there; the method plugin also
+      needs spec.pluginConfiguration.name
+    severity: error
+  - <<: *method
+    at: spec[method=volumeSnapshot].cluster.name
+    requires: spec.backup.volumeSnapshot
+    effect: every backup with the method volumeSnapshot fails
+  - <<: *method
+    at: spec[method=plugin].cluster.name
+    requires: spec.plugins
+    effect: every backup with the method plugin fails
+  - at: spec[method=plugin].cluster.name
+    to: Cluster.postgresql.cnpg.io
+    member: spec.pluginConfiguration.name
+    requires: spec.plugins[].name
+    effect: no plugin takes the backup
 Cluster.postgresql.cnpg.io:
   references:
   - at: spec.imageCatalogRef.name

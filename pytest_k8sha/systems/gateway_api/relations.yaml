@@ -10,4 +10,9 @@ HTTPRoute.gateway.networking.k8s.io:
 BackendTLSPolicy.gateway.networking.k8s.io:
   references:
   - {at: "spec.targetRefs[].name", to: Service, effect: the gateway connects without TLS}
+  - at: spec.targetRefs[].name
+    to: Service
+    member: sectionName
+    requires: spec.ports[].name
+    effect: the gateway connects without TLS
   - {at: "spec.validation.caCertificateRefs[].name", to: ConfigMap Secret, effect: requests to the backend fail}

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
+from pytest_k8sha.rules.lint.relations.evaluation import amount_mistakes
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
     NEVER_MATCHES,
@@ -46,6 +48,7 @@ def virtual_service(obj: Object, scope: Scope) -> Iterator[Finding]:
             yield from _shadowed(route, routes[:index], at / protocol / index)
             yield from _destinations(route, mesh, at / protocol / index)
             yield from _http_options(route, at / protocol / index) if protocol == "http" else ()
+    yield from amount_mistakes(obj, Path(__file__).with_name("relations.yaml"), IGNORED)
 
 
 def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
@@ -260,7 +263,7 @@ def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
 @lint_rule(REFUSED, NEVER_MATCHES, kinds=[(NETWORKING, "Gateway")])
 def gateway(obj: Object, scope: Scope) -> Iterator[Finding]:
     selector = spec_of(obj).get("selector") or {}
-    pods = [pod for pod in scope.pods if selector and selector.items() <= pod.labels.items()]
+    pods = [pod for pod in scope.pods if selector.items() <= pod.labels.items()] if selector and scope else []
     services = [
         s for pod in pods for s in scope.by_name("", "Service", pod.namespace).values() if pod.is_selected_by(s)
     ]

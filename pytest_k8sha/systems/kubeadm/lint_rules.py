@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, Rule, lint_rule, name_of, value_at
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.containers.pods import is_within
 from pytest_k8sha.rules.lint.network_rules import RANGES, range_mistakes
+from pytest_k8sha.rules.lint.relations.evaluation import amount_mistakes
 from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
 
 if TYPE_CHECKING:
@@ -29,6 +31,7 @@ KIND = ("kubeadm.k8s.io", "ClusterConfiguration")
 def _configuration(configuration: Object, scope: Scope) -> Iterator[Finding]:
     yield from _ranges(configuration, scope)
     yield from _members(configuration)
+    yield from amount_mistakes(configuration, Path(__file__).with_name("relations.yaml"), CONTROL_PLANE)
     for component in ("apiServer", "controllerManager", "scheduler"):
         at = FieldPath(configuration, (component, "extraArgs"))
         arguments = value_at(configuration, f"{component}.extraArgs")

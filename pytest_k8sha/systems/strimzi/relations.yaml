@@ -12,6 +12,16 @@ KafkaConnector.kafka.strimzi.io:
     confused_with: Kafka.kafka.strimzi.io
     together: true
     effect: the connector is not created
+  - at: *cluster
+    to: KafkaConnect.kafka.strimzi.io
+    requires: metadata.annotations.'strimzi.io/use-connector-resources'
+    effect: the connector is not created
+    remedy: >-
+      annotate the KafkaConnect with strimzi.io/use-connector-resources: "true", after writing a KafkaConnector for each
+      of its connectors, because the operator deletes the others
+KafkaRebalance.kafka.strimzi.io:
+  references:
+  - {at: *cluster, to: Kafka.kafka.strimzi.io, requires: spec.cruiseControl, effect: no rebalance is proposed}
 KafkaNodePool.kafka.strimzi.io:
   quorums:
   - {at: "spec[roles=controller].replicas", shared_by: *cluster, effect: KRaft needs a majority of the controllers}

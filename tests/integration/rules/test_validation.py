@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
 from tests.integration.rules import edits
-from tests.integration.rules.control_plane import ControlPlane, Object, each
+from tests.integration.rules.control_plane import CONTAINER, ControlPlane, Object, each, manifest, pod_of, workload
 
 OBJECTS = Path(os.environ.get("K8SHA_TEST_OBJECTS") or Path(__file__).with_name("valid_objects.yaml"))
 EDITS = int(os.environ.get("K8SHA_TEST_EDITS", "2000"))
@@ -90,3 +90,63 @@ def test_the_linter_refuses_what_the_api_server_refuses(plane: ControlPlane, ran
     assert len(cases) > 0.95 * len(chosen)
     assert not false_alarms, "\n".join(false_alarms)
     assert len(missed) <= (1 - FLOOR) * refused, "\n".join(missed)
+
+
+RESTRICTIONS = [
+    ("", {"limits.memory": "512Mi"}, {}),
+    ("", {"requests.cpu": "1", "memory": "300Mi"}, {}),
+    ("", {"limits.memory": "512Mi"}, {"default": {"memory": "256Mi"}}),
+    ("", {"requests.memory": "512Mi"}, {"max": {"memory": "1Gi"}}),
+    ("", {}, {"min": {"memory": "200Mi"}, "max": {"memory": "600Mi"}}),
+    ("", {}, {"maxLimitRequestRatio": {"memory": "2"}}),
+    ("", {}, {"type": "Pod", "max": {"memory": "600Mi"}}),
+    ("baseline", {}, {}),
+    ("restricted", {}, {}),
+]
+"""A Pod Security level, the limits of a quota, and an item of a LimitRange."""
+CONFINED = {
+    "runAsNonRoot": True,
+    "allowPrivilegeEscalation": False,
+    "capabilities": {"drop": ["ALL"]},
+    "seccompProfile": {"type": "RuntimeDefault"},
+}
+
+
+def random_container(name: str, random: Random) -> Object:
+    sizes = [f"{size}Mi" for size in sorted(random.choices([128, 256, 512, 1024], k=2))]
+    parts = zip(("requests", "limits"), sizes, strict=True)
+    resources = {part: {"memory": size, "cpu": "400m"} for part, size in parts if random.random() < 0.7}
+    context = random.choice([CONFINED, CONFINED, {}, {"privileged": True}])
+    return CONTAINER | {"name": name, "resources": resources, "securityContext": context}
+
+
+def test_the_linter_rejects_the_pods_that_their_namespace_rejects(plane: ControlPlane, random: Random) -> None:
+    """The test writes the status of the quotas, so that it does not depend on their controller."""
+    pods, ours = [], []
+    for level, hard, item in RESTRICTIONS:
+        labels = {"pod-security.kubernetes.io/enforce": level} if level else {}
+        name = plane.namespace(labels)
+        quotas = [manifest("ResourceQuota", "quota", name, hard=hard)] if hard else []
+        limits = [manifest("LimitRange", "limits", name, limits=[{"type": "Container"} | item])] if item else []
+        plane.create([*quotas, *limits])
+        for quota in quotas:
+            plane.patch(quota, {"status": {"hard": hard, "used": dict.fromkeys(hard, "0")}}, subresource="status")
+        for number in range(30):
+            first = [random_container("first", random)] * random.randrange(2)
+            spec = {"containers": [random_container("main", random)], "initContainers": first}
+            owner = workload("Deployment", f"web-{number}", name, spec)
+            objects = [manifest("Namespace", name, labels=labels), *quotas, *limits, owner]
+            findings = lint(files.Texts([files.Text("a.yaml", "\n---\n".join(map(json.dumps, objects)))])).findings
+            pods.append(pod_of(owner))
+            ours.append(any(finding.rule == "LNT-111" and finding.severity == "error" for finding in findings))
+
+    def is_rejected(pod: Object) -> bool:
+        try:
+            plane.resource("Pod").create(pod, dry_run=True)
+        except ApiError as error:
+            if error.status not in {403, 422}:
+                raise
+            return True
+        return False
+
+    plane.compare("pods that their namespace rejects", pods, ours, lambda: each(is_rejected, pods))

@@ -150,3 +150,23 @@ def test_scratch_finds_and_loads_a_dump(tmp_path):
     assert pod.restore(f"{tmp_path}/dumps/shop.sql") == "ERROR: SELECT 1;"
     with pytest.raises(Inconclusive):
         pod.restore(f"{tmp_path}/dumps/notes.sql")
+
+
+def test_the_lint_functions_still_report_what_relations_now_declare():
+    def codes(function, version, kind, **fields):
+        obj = {"apiVersion": version, "kind": kind, "metadata": {"name": "a", "namespace": "shop"}, **fields}
+        scope = earlier("lint.stateful.pods:Scope")(lambda _, other: [obj] if other == kind else [])
+        return {mistake.code for mistake in function(obj, scope)}
+
+    route, gateway = (earlier(f"systems.istio.routes:{name}") for name in ("virtual_service", "gateway"))
+    spec = {"http": [{"timeout": "1s", "retries": {"attempts": 2, "perTryTimeout": "2s"}}]}
+    assert "no-time-to-retry" in codes(route, "networking.istio.io/v1", "VirtualService", spec=spec)
+    spec = {"selector": {"istio": "edge"}, "servers": [{"port": {"number": 443, "protocol": "HTTPS"}}]}
+    assert codes(lambda obj, _: gateway(obj, _=None), "networking.istio.io/v1", "Gateway", spec=spec) == {"no-tls"}
+    kubeadm = earlier("systems.kubeadm.lint_rules:LINT_RULES")[0].objects["kubeadm.k8s.io", "ClusterConfiguration"]
+    fields = {
+        "etcd": {"external": {"endpoints": ["a", "b"]}},
+        "scheduler": {"extraArgs": {"leader-elect-lease-duration": "5s"}},
+    }
+    found = codes(kubeadm, "kubeadm.k8s.io/v1beta3", "ClusterConfiguration", **fields)
+    assert found >= {"even-etcd", "election-times"}

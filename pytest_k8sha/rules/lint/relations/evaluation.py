@@ -6,6 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import cron
@@ -15,12 +16,13 @@ from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.lint.relations.references import Link, Problem, Resolver
-from pytest_k8sha.rules.lint.relations.schema import Claim, Declared, Kind, Limit, Quorum, Reference, Relation
+from pytest_k8sha.rules.lint.relations.schema import Claim, Declared, Kind, Limit, Quorum, Reference, Relation, read
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.workloads.objects import Object
 
 UNRESOLVED = Rule(
     "LNT-115",
@@ -52,24 +54,23 @@ EVEN_QUORUM = Rule(
 )
 _RULES = {Reference: UNRESOLVED, Claim: CLAIMED_TWICE, Limit: CONTRADICTION, Quorum: EVEN_QUORUM}
 
-Fields = Sequence[tuple["Manifest", Field]]
-
 
 @dataclass
 class Evaluation:
     """``rules`` has those of the systems by id. ``unresolved`` has the references to custom resources that may exist
-    elsewhere, if the manifests have others of the kind. ``checked`` has the manifests with a decided relation."""
+    elsewhere, if the manifests have others of the kind. ``checked`` has the objects with a decided relation."""
 
     rules: Mapping[str, Rule]
     findings: list[Finding] = field(default_factory=list)
     unresolved: list[Link] = field(default_factory=list)
-    checked: list[Manifest] = field(default_factory=list)
+    checked: list[Object] = field(default_factory=list)
 
     def add(self, relation: Relation, at: FieldPath, problem: Problem, name: str = "") -> None:
-        rule, (code, message, remedy) = self.rules.get(relation.rule, _RULES[type(relation)]), problem
+        general = next((rule for rule in _RULES.values() if rule == relation.rule), _RULES[type(relation)])
+        rule, (code, message, remedy) = self.rules.get(relation.rule, general), problem
         severity: Severity = "error" if code == "namespace-not-admitted" else relation.severity
         code = relation.code.replace("{name}", name) or (f"{code}:{name}" if name else code)
-        self.findings.append(rule.failed(code, at, message, remedy, severity))
+        self.findings.append(rule.failed(code, at, message, relation.remedy or remedy, severity))
 
 
 @lint_rule(*_RULES.values(), files="the fields that Kubernetes' and each system's relations declare")
@@ -91,17 +92,15 @@ def evaluate(
                 links += filter(None, (Link.of(relation, *each) for each in fields))
             elif isinstance(relation, Claim):
                 _claims(relation, fields, result)
-            elif isinstance(relation, Limit):
-                _limits(relation, fields, result)
-            elif isinstance(relation, Quorum):
-                _quorums(relation, fields, result)
+            else:
+                _amounts(relation, [match for _, match in fields], result)
     resolver = Resolver(applied, links, counts)
     for link in links:
         problems = list(resolver.problems(link))
         for problem in problems:
             result.add(link.reference, link.field.at, problem, str(link.field.value))
         if problems or resolver.targets(link):
-            result.checked.append(link.source)
+            result.checked.append(link.source.data)
         elif (
             link.is_custom
             and resolver.of_kind[link.kind]
@@ -110,14 +109,30 @@ def evaluate(
             result.unresolved.append(link)
 
 
-def _text(manifest: Manifest, path: str, default: str = "") -> str:
-    return next((str(match.value) for match in find(Field(manifest.data, FieldPath(manifest.data)), path)), default)
+def amount_mistakes(obj: Object, file: Path, rule: Rule) -> list[Finding]:
+    """Applies the limits and quorums that a file declares for a rule to one object. A system's function includes them
+    for its direct callers; the linter drops the repetition."""
+    result = Evaluation({rule.id: rule})
+    for relation in (each for _, relations in read(file) for each in relations if each.rule == rule.id):
+        _amounts(relation, list(find(Field(obj, FieldPath(obj)), relation.at)), result)
+    return result.findings
 
 
-def _claims(claim: Claim, fields: Fields, result: Evaluation) -> None:
+def _amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) -> None:
+    if isinstance(relation, Limit):
+        _limits(relation, fields, result)
+    elif isinstance(relation, Quorum):
+        _quorums(relation, fields, result)
+
+
+def _text(obj: Object, path: str, default: str = "") -> str:
+    return next((str(match.value) for match in find(Field(obj, FieldPath(obj)), path)), default)
+
+
+def _claims(claim: Claim, fields: Sequence[tuple[Manifest, Field]], result: Evaluation) -> None:
     owners: dict[tuple[str, ...], Manifest] = {}
     for manifest, (value, at, _) in fields:
-        context = (_text(manifest, path, default) for path, default in claim.within.items())
+        context = (_text(manifest.data, path, default) for path, default in claim.within.items())
         owner = owners.setdefault((str(value), *context), manifest)
         if owner.ref != manifest.ref and value and "$" not in str(value):
             resource = claim.resource.replace("{name}", str(value))
@@ -146,14 +161,14 @@ def _operand(root: Field, path: str, default: object) -> tuple[float | None, str
     return _amount(match.value), f"{'the longest gap of ' * is_schedule}{name} ({match.value})", match.at
 
 
-def _limits(limit: Limit, fields: Fields, result: Evaluation) -> None:
+def _limits(limit: Limit, fields: Sequence[Field], result: Evaluation) -> None:
     """An upper bound of 0 usually means that there is none."""
-    for manifest, root in fields:
+    for root in fields:
         operands = (_operand(root, *each) for each in zip((limit.less, limit.than), limit.defaults, strict=True))
         (low, less, low_at), (high, than, high_at) = operands
         if low is None or not high or not (at := low_at or high_at):
             continue
-        result.checked.append(manifest)
+        result.checked.append(at.obj)
         if low * limit.factor > high or (low * limit.factor == high and not limit.or_equal):
             less = less if limit.factor == 1 else f"{limit.factor:g} times {less}"
             message = f"{than} is {'less' if limit.or_equal else 'not more'} than {less}, so {limit.effect}"
@@ -162,14 +177,15 @@ def _limits(limit: Limit, fields: Fields, result: Evaluation) -> None:
             result.add(limit, at, (code, message, remedy))
 
 
-def _quorums(quorum: Quorum, fields: Fields, result: Evaluation) -> None:
-    groups: dict[object, list[tuple[Manifest, Field]]] = defaultdict(list)
-    for index, (manifest, match) in enumerate(fields):
-        key = (manifest.namespace, _text(manifest, quorum.shared_by)) if quorum.shared_by else index
-        groups[key].append((manifest, match))
-        result.checked.append(manifest)
+def _quorums(quorum: Quorum, fields: Sequence[Field], result: Evaluation) -> None:
+    groups: dict[object, list[Field]] = defaultdict(list)
+    for index, match in enumerate(fields):
+        obj = match.at.obj
+        key = (_text(obj, "metadata.namespace"), _text(obj, quorum.shared_by)) if quorum.shared_by else index
+        groups[key].append(match)
+        result.checked.append(obj)
     for members in groups.values():
-        sizes = (len(match.value) if isinstance(match.value, list) else match.value for _, match in members)
+        sizes = (len(match.value) if isinstance(match.value, list) else match.value for match in members)
         if (count := sum(size for size in sizes if isinstance(size, int))) > 0 and count % 2 == 0:
             message = f"{count} voting members tolerate no more failures than {count - 1}; {quorum.effect}"
-            result.add(quorum, members[0][1].at, ("even-quorum", message, f"run {count + 1}"))
+            result.add(quorum, members[0].at, ("even-quorum", message, f"run {count + 1}"))

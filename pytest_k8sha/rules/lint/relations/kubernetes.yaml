@@ -83,6 +83,17 @@ Service:
     within: {}
     effect: one cluster accepts only one of the Services
 HorizontalPodAutoscaler.autoscaling:
+  references:
+  - at: spec.scaleTargetRef.name
+    to: Deployment.apps StatefulSet.apps
+    excludes: spec.replicas
+    effect: each apply resets the number of replicas that the autoscaler chose
+    remedy: >-
+      remove spec.replicas from the workload, but first from its last applied configuration, with kubectl apply
+      edit-last-applied: otherwise the next client-side apply scales it to 1 replica once
+    severity: note
+    rule: LNT-117
+    code: replicas-set
   claims:
   - at: spec.scaleTargetRef.name
     resource: the workload {name}
@@ -91,6 +102,11 @@ HorizontalPodAutoscaler.autoscaling:
 ValidatingWebhookConfiguration.admissionregistration.k8s.io MutatingWebhookConfiguration.admissionregistration.k8s.io:
   references:
   - {at: "webhooks[].clientConfig.service.name", to: Service, together: true, effect: every call of the webhook fails}
+  - at: webhooks[].clientConfig.service.name
+    to: Service
+    member: port
+    requires: &ports spec[!externalName].ports[].port
+    effect: every call of the webhook fails
 ValidatingAdmissionPolicyBinding.admissionregistration.k8s.io:
   references:
   - at: spec.policyName
@@ -101,6 +117,7 @@ ValidatingAdmissionPolicyBinding.admissionregistration.k8s.io:
 APIService.apiregistration.k8s.io:
   references:
   - {at: spec.service.name, to: Service, together: true, effect: the API is unavailable}
+  - {at: spec.service.name, to: Service, member: port, requires: *ports, effect: the API is unavailable}
 CustomResourceDefinition.apiextensions.k8s.io:
   references:
   - {at: spec.conversion.webhook.clientConfig.service.name, to: Service, effect: its versions cannot be converted}

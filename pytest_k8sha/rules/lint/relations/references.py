@@ -104,7 +104,9 @@ class Resolver:
         key, effect = (link.kind, link.name), link.reference.effect
         if self.counts.get(key, 0) > len(self.named[key]):
             return
-        if targets := self.targets(link):
+        if link.reference.requires or link.reference.excludes:
+            yield from _unmet(link, targets[0]) if len(targets := self.targets(link)) == 1 else ()
+        elif targets := self.targets(link):
             yield from _misuses(link, targets[0]) if len(targets) == 1 else ()
         elif self.applied.complete and not link.is_built_in and (sign := self._sign(link)):
             where = f" in {link.namespace}" if link.namespace else ""
@@ -165,6 +167,22 @@ class Resolver:
                 for token in re.findall(r"[\w-]+", text) + re.findall(r"[\w.-]+", text):
                     mentions[token].add(id(manifest))
         return mentions
+
+
+def _unmet(link: Link, target: Manifest) -> Iterator[Problem]:
+    reference, name, source = link.reference, f"{target.kind} {target.name}", link.source.data
+    path, effect = reference.requires or reference.excludes, reference.effect
+    values = {str(match.value) for match in find(Field(target.data, FieldPath(target.data)), path)}
+    if reference.excludes and values:
+        yield "excluded-field", f"{name} sets {path}, so {effect}", f"remove {path} from {name}"
+    elif reference.requires and not (values or reference.member):
+        yield "missing-field", f"{name} has no {path}, so {effect}", f"set {path} in {name}"
+    elif reference.member and values and "$" not in "".join(values):
+        roots = Field(link.field.siblings, link.field.at), Field(source, FieldPath(source))
+        members = {str(match.value) for root in roots for match in find(root, reference.member)} - values
+        if absent := ", ".join(sorted(member for member in members if "$" not in member)):
+            message = f"{name} has only {', '.join(sorted(values))}, not {absent}, so {effect}"
+            yield "missing-member", message, f"use one of these, or add {absent} to {name}"
 
 
 def _misuses(link: Link, target: Manifest) -> Iterator[Problem]:

@@ -29,6 +29,7 @@ class Relation:
     severity: Severity = "warning"
     rule: str = ""
     code: str = ""
+    remedy: str = ""
 
 
 @dataclass(kw_only=True, eq=False)
@@ -51,6 +52,12 @@ class Reference(Relation):
     """The path of a field of the target that replaces its name."""
     admitted_by: str = ""
     """The path of the patterns for the other namespaces from which the target may be used."""
+    requires: str = ""
+    """The path of a field that the target must have. Such a declaration does not report a missing target."""
+    member: str = ""
+    """The path, beside the field or in its object, of names that must be among the values at ``requires``, if any."""
+    excludes: str = ""
+    """Like ``requires``, for a field that the target must not have."""
 
 
 @dataclass(kw_only=True, eq=False)

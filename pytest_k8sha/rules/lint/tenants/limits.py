@@ -1,4 +1,4 @@
-"""Finds quotas, LimitRanges and Pod Security labels that the API server rejects or does not enforce.
+"""Finds quotas, LimitRanges and Pod Security labels that the API server rejects or ignores, and the pods they reject.
 
 The conditions are those of ``ValidateResourceQuota`` and ``ValidateLimitRange`` in kubernetes/kubernetes,
 pkg/apis/core/validation.
@@ -8,18 +8,25 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import combinations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.tenancy.quota_scopes import scopes_of
+from pytest_k8sha.rules.workloads import pod_quotas
+from pytest_k8sha.rules.workloads.restarts import next_pods, resource_bounds
+from pytest_k8sha.rules.workloads.restarts.pod_security import violations
+from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.workloads.objects import Object
 
 NOT_ENFORCED = Rule(
@@ -28,6 +35,13 @@ NOT_ENFORCED = Rule(
     "A quota, limit or Pod Security label that does not take effect",
     "The API server rejects the object or never enforces it, so the namespace has no such limit.",
     "correct the field",
+)
+REJECTED = Rule(
+    "LNT-111",
+    "error",
+    "A pod that a ResourceQuota, a LimitRange or the Pod Security label of its namespace rejects",
+    "The API server accepts the workload, but none of its pods is created.",
+    "change the pod template, after testing that the program runs that way, or relax the restriction",
 )
 
 _OF_PODS = {"pods", *(f"{part}{name}" for part in ("", "requests.", "limits.") for name in ("cpu", "memory"))}
@@ -135,3 +149,38 @@ def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
         message = "Pod Security only reports violations, unless the cluster enforces a default level"
         remedy = f"first correct the pods that it reports, then add the label {_POD_SECURITY}enforce"
         yield NOT_ENFORCED.failed("pod-security-not-enforced", at / reporting[0], message, remedy, "note")
+
+
+@lint_rule(REJECTED, files="pod templates, with their Namespace and its ResourceQuotas and LimitRanges")
+def refused_pods(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
+    """It is a warning if something may change the pod, or if the two objects may go to different namespaces."""
+    owners = {id(manifest.data): manifest for manifest in applied.manifests}
+    policies = (str(m.data) for m in applied.manifests if "Mutating" in m.kind or "Policy" in m.kind)
+    is_final = applied.complete and not any("mutat" in t.lower() and re.search("'(pods|Pod)'", t) for t in policies)
+    limited = {obj["metadata"].get("namespace") for obj in scope.anywhere("", "LimitRange")}
+    for pod in (pod for pod in scope.pods if pod.replicas and "helm.sh/hook" not in str(pod.owner["metadata"])):
+        home, at = scope.by_name("", "Namespace").get(pod.namespace), pod.location
+        limits, quotas = ([*scope.by_name("", k, pod.namespace).values()] for k in ("LimitRange", "ResourceQuota"))
+        for other in (owners[id(obj)] for obj in (home, *limits, *quotas) if obj and pod.containers):
+            template, owner = value_at(at.obj, ".".join(map(str, at.path))) or at.obj, owners[id(at.obj)]
+            with suppress(UsageError):  # a variable, or a quantity that LNT-002 reports
+                spec = next_pods.NextPod(Workload(at.obj), template, None, [], limits).spec
+                if reason := _rejection(other.data, {**template, "spec": spec}):
+                    is_named = all(m.data is home or m.node("metadata.namespace")[1] for m in (owner, other))
+                    is_together = is_named or owner.path.rpartition("/")[0] == other.path.rpartition("/")[0]
+                    is_proved = is_final and is_together and (limits or pod.namespace not in limited)
+                    code, message = f"rejected-by:{other.kind}/{other.name}", f"its pods are rejected: {reason}"
+                    yield REJECTED.failed(code, at / "spec", message, "", None if is_proved else "warning")
+
+
+def _rejection(obj: Object, pod: Object) -> str:
+    if obj["kind"] == "ResourceQuota":
+        return pod_quotas.rejection([{**obj, "status": obj.get("spec")}], pod)
+    if obj["kind"] == "LimitRange":
+        unmet = "; ".join(resource_bounds.violations(obj, pod["spec"]))
+        return unmet and f"under LimitRange {obj['metadata']['name']}, {unmet}"
+    level, version = (labels_of(obj).get(f"{_POD_SECURITY}{key}", "") for key in ("enforce", "enforce-version"))
+    # Without a version, the label follows the server's, so the pod must violate an old and the newest standard.
+    minors = [int(version[3:])] if re.fullmatch(r"v1\.\d{1,3}", version) else [25, 999]
+    lists = [violations(pod, level if level in _LEVELS else "privileged", minor) for minor in minors]
+    return f"under the namespace's Pod Security level {level}, {'; '.join(lists[-1])}" if all(lists) else ""

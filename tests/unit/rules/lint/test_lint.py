@@ -75,7 +75,7 @@ CASES = {
     "AVL-SEL-002": ("web.yaml", "port: {name: http}", "port: {name: https}", 81, set()),
     "AVL-SEL-003": ("ledger.yaml", "app: ledger", "app: web", 33, {"AVL-PDB-001"}),
     "AVL-STS-001": ("ledger.yaml", "clusterIP: None", "type: ClusterIP", 31, set()),
-    "AVL-HPA-001": ("web.yaml", "name: web}\n  minR", "name: wbe}\n  minR", 61, set()),
+    "AVL-HPA-001": ("web.yaml", "Deployment, name: web}", "Deployment, name: wbe}", 61, set()),
     "AVL-HPA-003": ("web.yaml", "WindowSeconds: 300", "WindowSeconds: 0", 65, set()),
     "AVL-ING-002": ("web.yaml", '-tries: "3"', '-tries: "1"', 72, set()),
     "TEN-ACC-008": ("tenant.yaml", "ServiceAccount, name: web", "ServiceAccount, name: default", 58, set()),

@@ -23,6 +23,8 @@ VERSIONS = {
     "MariaDB": "k8s.mariadb.com/v1alpha1",
     "KafkaNodePool": "kafka.strimzi.io/v1",
     "Schedule": "velero.io/v1",
+    "HorizontalPodAutoscaler": "autoscaling/v2",
+    "IngressRoute": "traefik.io/v1alpha1",
     **dict.fromkeys(["Cluster", "ScheduledBackup"], "postgresql.cnpg.io/v1"),
     **dict.fromkeys(["Application", "AppProject"], "argoproj.io/v1alpha1"),
     **dict.fromkeys(["Certificate", "Issuer", "ClusterIssuer"], "cert-manager.io/v1"),
@@ -68,6 +70,14 @@ def project(*namespaces):
     return obj("AppProject", "team", "argocd", spec={"sourceNamespaces": namespaces})
 
 
+def backup(**spec):
+    return obj("ScheduledBackup", "nightly", spec={"cluster": {"name": "orders"}, **spec})
+
+
+def route(port):
+    return obj("IngressRoute", "web", spec={"routes": [{"services": [{"name": "web", "port": port}]}]})
+
+
 def lint(*objects, also=()):
     texts = [files.Text("app/a.yaml", "\n---\n".join(map(json.dumps, objects))), *also]
     return linter.lint(files.Texts(texts))
@@ -82,8 +92,19 @@ APPLICATION = obj("Application", "web", spec={"project": "team"})
 BACKUP = obj("ScheduledBackup", "nightly", spec={"cluster": {"name": "orders"}})
 GALERA = {"replicas": 4, "galera": {"enabled": True}}
 LEASE = "--leader-elect-lease-duration=20s"
+WITH_PLUGIN = obj("Cluster", "orders", spec={"plugins": [{"name": "archive"}]})
+WITH_STORE = obj("Cluster", "orders", spec={"backup": {"barmanObjectStore": {"destinationPath": "s3://b"}}})
+SERVICE = obj("Service", "web", spec={"ports": [{"name": "http", "port": 80, "targetPort": 8080}]})
+TARGET = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+AUTOSCALER = obj("HorizontalPodAutoscaler", "web", spec={"scaleTargetRef": TARGET, "maxReplicas": 4})
 
 MISTAKES = [
+    ("error missing-field:orders", BACKUP, WITH_PLUGIN),
+    ("error missing-field:orders", backup(method="volumeSnapshot"), WITH_STORE),
+    ("error missing-field:orders", backup(method="plugin", pluginConfiguration={"name": "archive"}), WITH_STORE),
+    ("warning missing-member:orders", backup(method="plugin", pluginConfiguration={"name": "other"}), WITH_PLUGIN),
+    ("warning missing-member:web", route(8080), SERVICE),
+    ("note replicas-set", AUTOSCALER, web() | {"spec": web()["spec"] | {"replicas": 2}}),
     ("warning missing-target:payment", reads("payment"), secret("payments")),
     ("warning missing-target:payment", reads("payment"), secret("payment-7hg2k9bt5c")),
     ("warning other-namespace:payment", reads("payment"), secret("payment", "bank")),
@@ -109,6 +130,12 @@ MISTAKES = [
     ("warning even-quorum", controllers("a", 3), controllers("b", 1)),
 ]
 CORRECT = {
+    "the default backup method": [BACKUP, WITH_STORE],
+    "a backup by a plugin": [backup(method="plugin", pluginConfiguration={"name": "archive"}), WITH_PLUGIN],
+    "a backup method in a variable": [backup(method="${METHOD}"), WITH_PLUGIN],
+    "a port by its number": [route(80), SERVICE],
+    "a port by its name": [route("http"), SERVICE],
+    "an autoscaler that owns the replicas": [AUTOSCALER, web()],
     "a Secret from elsewhere": [reads("payment"), secret("mail")],
     "a similar Secret that is in use": [reads("payment", "payments"), secret("payments")],
     "a numbered Secret": [reads("shard-1"), secret("shard-2")],
@@ -204,6 +231,10 @@ def test_each_declared_path_is_in_the_crd(file):
         for relation in relations if schemas else ():
             assert not relation.rule or relation.rule in reference.descriptions()
             operands = [relation.less, relation.than] if isinstance(relation, schema.Limit) else []
+            if isinstance(relation, schema.Reference) and relation.requires:
+                targets = [version for kind in schema.kinds_in(relation.to) for version in crds().get(kind, ())]
+                steps = paths.alternatives(relation.requires)[0]
+                assert not targets or any(has_path(each, steps) for each in targets), relation.requires
             for path in [relation.at, *(f"{relation.at}.{each}" for each in operands if not each[0].isdecimal())]:
                 options = paths.alternatives(path)
                 valid = [steps for steps in options if any(has_path(each, steps) for each in schemas)]

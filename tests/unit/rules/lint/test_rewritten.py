@@ -25,10 +25,11 @@ from tests.unit.rules.lint.rewrites import REWRITES
 MODULES = [
     *(f"rules.lint.test_{name}" for name in ("stateful", "federation", "network_addons", "tenants")),
     *(f"rules.lint.test_{name}" for name in ("load_balancers", "other_programs", "meaning")),
+    *(f"rules.lint.test_{name}" for name in ("relations", "constraints", "admission", "cluster_wide_policies")),
     *(f"systems.test_{name}" for name in ("argo_workflows", "guest_rules", "tenant_operators", "nginx_ports")),
     *("systems.istio.test_istio_rules", "systems.linkerd.test_linkerd_rules", "systems.thanos.test_flags"),
     *("systems.prometheus.test_rules", "systems.prometheus.test_configuration", "systems.minio.test_images"),
-    *("systems.grafana.test_dashboards", "systems.test_nginx_annotations"),
+    *("systems.grafana.test_dashboards", "systems.test_nginx_annotations", "systems.istio.test_conflicts"),
 ]
 Documents = dict[str, list[Any]]
 """The documents of each file."""
@@ -50,8 +51,9 @@ def inputs_of(name: str) -> Iterator[tuple[str, Documents]]:
             continue
         for number, arguments in enumerate(_cases(test)):
             with pytest.MonkeyPatch.context() as patch:
-                for caller in (module, linting):
-                    patch.setattr(caller, "lint", _stop, raising=False)
+                for caller in (module, linting, linter):
+                    if getattr(caller, "lint", None) is linter.lint:
+                        patch.setattr(caller, "lint", _stop)
                 try:
                     test(**arguments)
                 except _Linted as stop:
@@ -69,11 +71,19 @@ def _cases(test: Any) -> list[dict[str, Any]]:
 
 
 def _documents(texts: Any) -> Documents:
-    """Empty for an input whose form matters: it is not YAML, or has a comment for the linter."""
-    parsed = {text.path: tree.parse(text.text) for text in texts if "k8sha:" not in text.text}
-    documents = {name: [document.root.plain() for document in found] for name, (found, _) in parsed.items()}
-    is_plain = len(parsed) == len(texts) and not any(errors for _, errors in parsed.values())
-    return documents if is_plain and all(isinstance(d, dict) for found in documents.values() for d in found) else {}
+    """Empty for an input whose form matters: it is not YAML, or a script has a comment for the linter. The
+    configuration of a load balancer is put in a ConfigMap."""
+    documents: Documents = {}
+    for number, text in enumerate(texts):
+        if text.path.endswith((".cfg", ".conf")):
+            config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": f"file-{number}"}}
+            documents[f"{number}.yaml"] = [config_map | {"data": {text.path: text.text}}]
+            continue
+        found, errors = tree.parse(text.text)
+        documents[text.path] = [document.root.plain() for document in found]
+        if errors or not all(isinstance(d, dict) and "k8sha:" not in str(d) for d in documents[text.path]):
+            return {}
+    return documents
 
 
 def as_json(objects: list[Any]) -> str:
