@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from difflib import get_close_matches
-from functools import cache
+from functools import cache, partial
 
 from pytest_k8sha.clusters.kube import object_types
 from pytest_k8sha.clusters.kube.normalize import group_of
+from pytest_k8sha.core.yaml_io.tree import Node
 
 _KINDS = {
     "v1": "ConfigMap Endpoints LimitRange Namespace Node PersistentVolume PersistentVolumeClaim Pod PodTemplate "
@@ -90,6 +91,27 @@ def not_served(version: str, kind: str) -> NotServed | None:
         message = f"no current Kubernetes serves {kind} as {version}"
         return NotServed("apiVersion", message, f"write apiVersion: {SERVED[kind]}")
     return _unknown_kind(version, kind) if group in GROUPS else None
+
+
+def read_as_served(root: Node, version: str, kind: str) -> str:
+    """Returns the served class with which an object can be checked, if any. An Ingress gets the fields of v1."""
+    if kind == "Ingress":
+        _convert_backends(root)
+    is_same = kind in {*UNCHANGED, "Ingress"} or (version, kind) == ("autoscaling/v2beta2", "HorizontalPodAutoscaler")
+    return class_of(SERVED[kind], kind) if is_same else ""
+
+
+def _convert_backends(node: Node) -> None:
+    fields, new = node.entries, partial(Node, field=node.field, mark=(node.line, node.column), end=node.end)
+    for child in (*fields.values(), *node.members):
+        _convert_backends(child)
+    if node.text("serviceName") and node.get("servicePort"):
+        port = new({"name" if node.text("servicePort") else "number": fields.pop("servicePort")})
+        fields["service"] = new({"name": fields.pop("serviceName"), "port": port})
+    elif "backend" in fields and node.name == "spec":
+        fields["defaultBackend"] = fields.pop("backend")
+    elif "backend" in fields and node.name.startswith("paths"):
+        fields.setdefault("pathType", new("ImplementationSpecific"))
 
 
 def _unknown_kind(version: str, kind: str) -> NotServed | None:

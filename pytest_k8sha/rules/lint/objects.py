@@ -255,7 +255,7 @@ def _read_object(result: Document, path: str, root: tree.Node, source: str, *, s
     class_name = api_versions.class_of(version, kind)
     if problem := api_versions.not_served(version, kind):
         report.add(REMOVED, root.get(problem.field), problem.message, remedy=problem.remedy)
-        class_name = api_versions.class_of(api_versions.SERVED[kind], kind) if kind in api_versions.UNCHANGED else ""
+        class_name = api_versions.read_as_served(root, version, kind)
         result.complete &= kind in api_versions.SERVED or kind == "PodSecurityPolicy"
     shape = kinds.shape_of(class_name) if class_name and kind != "CustomResourceDefinition" else None
     dollars: list[str] = []

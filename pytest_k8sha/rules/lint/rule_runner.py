@@ -17,7 +17,7 @@ from pytest_k8sha.rules.lint.engine.finding import LintFinding, source_of
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.relations import evaluation, schema
 from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
-from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, ports, roles
+from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -33,7 +33,6 @@ BUILT_IN = LintRules.of(
     health_checks,
     container_spec,
     limits,
-    ports,
     peers,
     roles,
     definitions,
@@ -103,7 +102,7 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
                 if is_custom(obj):
                     outcome.checked.append(manifest)
     mistakes += _relations(applied, inputs, outcome)
-    mistakes += [*limits.refused_pods(applied, scope), *ports.service_ports(applied, scope)]
+    mistakes += [*limits.refused_pods(applied, scope), *peers.service_ports(applied, scope)]
     for config_map in scope.objects("", "ConfigMap"):
         if (embedded := lint_config_map(config_map, scope)) is not None:
             mistakes += embedded

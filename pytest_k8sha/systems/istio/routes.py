@@ -263,7 +263,8 @@ def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
 @lint_rule(REFUSED, NEVER_MATCHES, kinds=[(NETWORKING, "Gateway")])
 def gateway(obj: Object, scope: Scope) -> Iterator[Finding]:
     selector = spec_of(obj).get("selector") or {}
-    pods = [pod for pod in scope.pods if selector.items() <= pod.labels.items()] if selector and scope else []
+    known = getattr(scope, "pods", ())  # a caller from an earlier release may pass None
+    pods = [pod for pod in known if selector and selector.items() <= pod.labels.items()]
     services = [
         s for pod in pods for s in scope.by_name("", "Service", pod.namespace).values() if pod.is_selected_by(s)
     ]

@@ -1,4 +1,4 @@
-"""Pods that their namespace rejects, policies with a Service's port, and selectors in the wrong namespace.
+"""Objects that do not fit the others of their namespace: rejected pods, policy ports, selectors and backends.
 tests/integration/rules/test_validation.py asks a real API server about the pods."""
 
 from __future__ import annotations
@@ -137,3 +137,13 @@ def test_a_selector_for_the_pods_of_another_namespace(is_wrong, objects):
 
 def test_replicas_in_a_variable_are_not_checked():
     assert found(("not-rendered", "rejected-by"), [QUOTA, web(replicas="${REPLICAS}")]) == ["error not-rendered"]
+
+
+@pytest.mark.parametrize("version", ["extensions/v1beta1", "networking.k8s.io/v1beta1"])
+@pytest.mark.parametrize(("name", "port", "is_wrong"), [("web", 80, False), ("wbe", 80, True), ("web", "tls", True)])
+def test_an_ingress_of_a_removed_version_is_still_checked(version, name, port, is_wrong):
+    paths = [{"path": "/", "backend": {"serviceName": name, "servicePort": port}}]
+    old = obj("Ingress", backend={"serviceName": "web", "servicePort": 80}, rules=[{"http": {"paths": paths}}])
+    text = "\n---\n".join(map(json.dumps, [old | {"apiVersion": version}, service()]))
+    rules = {finding.rule.id for finding in linter.lint(files.Texts([files.Text("a.yaml", text)])).findings}
+    assert rules == {"LNT-004", *["AVL-SEL-002"] * is_wrong}

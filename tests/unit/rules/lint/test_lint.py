@@ -56,7 +56,7 @@ CASES = {
     "AVL-WRK-001": ("web.yaml", "minReplicas: 3", "minReplicas: 1", 8, {"AVL-HPA-001"}),
     "AVL-WRK-002": ("web.yaml", "minReplicas: 3", "minReplicas: 2", 8, set()),
     "AVL-WRK-003": ("web.yaml", "seconds: 10}", "seconds: 0}", 36, set()),
-    "AVL-WRK-004": ("web.yaml", "limits: {memory: 128Mi}", "limits: {}", 37, set()),
+    "AVL-WRK-004": ("web.yaml", "limits: {memory: 128Mi}", "limits: {}", 37, {"LNT-111"}),
     "AVL-WRK-005": ("web.yaml", "web:1.4.2", "web:latest", 26, set()),
     "AVL-WRK-006": ("web.yaml", "maxUnavailable: 0", "maxUnavailable: 2", 12, set()),
     "AVL-SPR-001": ("web.yaml", "DoNotSchedule", "ScheduleAnyway", 18, set()),
