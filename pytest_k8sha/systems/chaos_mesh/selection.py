@@ -11,8 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.extension import labels_of, selects
+from pytest_k8sha.extension import labels_of, selects, value_at
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import FILTERS
 
 if TYPE_CHECKING:
