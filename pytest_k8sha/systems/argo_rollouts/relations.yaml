@@ -1,6 +1,6 @@
 Rollout.argoproj.io:
   references:
-  - at: &services spec.strategy.{blueGreen.activeService,blueGreen.previewService,canary.stableService,canary.canaryService}
+  - at: &services spec.strategy.{blueGreen.activeService,blueGreen.previewService,canary.stableService,canary.canaryService,canary.pingPong.pingService,canary.pingPong.pongService}
     to: Service
     together: true
     effect: &invalid the controller marks the Rollout as invalid

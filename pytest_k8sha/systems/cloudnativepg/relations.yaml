@@ -45,23 +45,32 @@ Cluster.postgresql.cnpg.io:
     effect: the second cluster cannot archive its WAL
   limits:
   - {at: spec, less: maxSyncReplicas, than: instances, severity: error, effect: &refused the operator refuses it}
-  - {at: spec, less: minSyncReplicas, than: maxSyncReplicas, or_equal: true, severity: error, effect: *refused}
+  - at: spec[instances][storage]
+    less: minSyncReplicas
+    than: maxSyncReplicas
+    or_equal: true
+    defaults: [null, 0]
+    severity: error
+    effect: *refused
   - at: spec[!postgresql.synchronous.standbyNamesPre][!postgresql.synchronous.standbyNamesPost]
     less: postgresql.synchronous.number
     than: instances
-    effect: there are too few standbys to confirm a write
-  - at: spec.primaryLease
+    severity: error
+    effect: *refused
+  - at: spec[storage].primaryLease
     less: renewDeadlineSeconds
     than: leaseDurationSeconds
     defaults: [10, 15]
-    effect: the lease can expire while the primary still holds it
-  - at: spec.primaryLease
+    severity: error
+    effect: *refused
+  - at: spec[storage].primaryLease
     less: retryPeriodSeconds
     factor: 1.2
     than: renewDeadlineSeconds
     defaults: [2, 10]
-    effect: the primary has no time to retry a renewal
+    severity: error
+    effect: *refused
   - at: spec
     less: smartShutdownTimeout
     than: stopDelay
-    effect: no time is left for a fast shutdown after the smart one
+    effect: the smart shutdown is skipped, and clients are disconnected at once

@@ -79,17 +79,18 @@ def _served(hosts: list[str], gateway: Object, at: FieldPath, *, is_cluster: boo
     """A host of a server, in the form NAMESPACE/HOST, accepts only the VirtualServices of that namespace."""
     home, name, namespace = namespace_of(gateway), name_of(gateway), namespace_of(at.obj)
     served = [host.rpartition("/") for server in spec_of(gateway).get("servers") or [] for host in server["hosts"]]
-    if not hosts or "$" in f"{hosts}{served}":
+    if not hosts or "$" in f"{namespace}{hosts}{served}":
         return
-    matching = (owner for owner, _, other in served if any(overlap(host, full_host(other, home)) for host in hosts))
-    owners = {home if owner == "." else owner or "*" for owner in matching}
+    matching = [(owner, other) for owner, _, other in served if any(overlap(h, full_host(other, home)) for h in hosts)]
+    owners = {home if owner == "." else owner or "*" for owner, _ in matching}
     if not owners:
         names = ", ".join(sorted({host for _, _, host in served}))
         message = f"Gateway {home}/{name} serves none of its hosts{names and f', only {names}'}"
         yield NEVER_MATCHES.failed(f"host-not-served:{name}", at, message, "add the host to a server of the Gateway")
     elif not owners & {"*", namespace}:
         message = f"Gateway {home}/{name} accepts routes for its hosts only from {', '.join(sorted(owners))}"
-        remedy = f"add {namespace}/{hosts[0]} to the hosts of the Gateway's server"
+        host = next(host for host in hosts if overlap(host, full_host(matching[0][1], home)))
+        remedy = f"add {namespace}/{host} to the hosts of the Gateway's server"
         # A manifest without a namespace may be applied to any.
         severity: Severity = "warning" if namespace == "default" and not is_cluster else "error"
         yield NEVER_MATCHES.failed(f"namespace-not-served:{name}", at, message, remedy, severity)

@@ -6,11 +6,16 @@ ScaledObject.keda.sh ScaledJob.keda.sh:
     effect: the trigger has no credentials
 ScaledObject.keda.sh:
   limits:
-  - {at: spec, less: minReplicaCount, than: maxReplicaCount, or_equal: true, defaults: [0, 100], severity: error, effect: KEDA refuses it}
-  - {at: spec, less: idleReplicaCount, than: minReplicaCount, severity: error, effect: KEDA refuses it}
+  - {at: "spec[triggers]", less: minReplicaCount, than: maxReplicaCount, or_equal: true, defaults: [0, 100], severity: error, effect: KEDA refuses it}
+  - at: spec[triggers][!minReplicaCount=0]  # KEDA compares with 1 if the minimum is written as 0
+    less: idleReplicaCount
+    than: minReplicaCount
+    defaults: [null, 0]
+    severity: error
+    effect: KEDA refuses it
 ScaledObject.keda.sh HorizontalPodAutoscaler.autoscaling:
   claims:
-  - at: "[!metadata.ownerReferences][!metadata.annotations.'scaledobject.keda.sh/transfer-hpa-ownership'].spec.scaleTargetRef.name"
+  - at: "[!metadata.ownerReferences][!metadata.annotations.'scaledobject.keda.sh/transfer-hpa-ownership'][!metadata.annotations.'validations.keda.sh/hpa-ownership'=false].spec.scaleTargetRef.name"
     resource: the workload {name}
     within: {metadata.namespace: "", spec.scaleTargetRef.kind: Deployment}
     effect: neither autoscaler scales it

@@ -24,7 +24,7 @@ KafkaRebalance.kafka.strimzi.io:
   - {at: *cluster, to: Kafka.kafka.strimzi.io, requires: spec.cruiseControl, effect: no rebalance is proposed}
 KafkaNodePool.kafka.strimzi.io:
   quorums:
-  - {at: "spec[roles=controller].replicas", shared_by: *cluster, effect: KRaft needs a majority of the controllers}
+  - {at: "spec[roles=controller].replicas", shared_by: *cluster, effect: "KRaft needs a majority, and Strimzi cannot change the number of controllers of a running cluster"}
 KafkaTopic.kafka.strimzi.io:
   claims:
   - at: spec.topicName
@@ -49,6 +49,6 @@ Kafka.kafka.strimzi.io:
     less: config.'offsets.topic.replication.factor'
     than: replicas
     or_equal: true
-    effect: consumer groups cannot store their offsets
+    effect: the operator refuses it, unless node pools provide more brokers
   quorums:
   - {at: spec.zookeeper.replicas, effect: ZooKeeper needs a majority}

@@ -7,4 +7,8 @@ IngressRoute.traefik.io:
     requires: spec[!externalName].ports[].{port,name}
     effect: *dropped
   - {at: "spec.routes[].middlewares[].name", to: Middleware.traefik.io, effect: *dropped}
+  - {at: spec.tls.options.name, to: TLSOption.traefik.io, built_in: [default], effect: the route does not get these options}
   - {at: spec.tls.secretName, to: Secret, effect: clients get the default certificate}
+IngressRouteTCP.traefik.io:
+  references:
+  - {at: "spec.routes[].services[].name", to: Service, together: true, effect: no connection reaches it}

@@ -68,7 +68,8 @@ class Evaluation:
     def add(self, relation: Relation, at: FieldPath, problem: Problem, name: str = "") -> None:
         general = next((rule for rule in _RULES.values() if rule == relation.rule), _RULES[type(relation)])
         rule, (code, message, remedy) = self.rules.get(relation.rule, general), problem
-        severity: Severity = "error" if code == "namespace-not-admitted" else relation.severity
+        is_placed = code == "namespace-not-admitted" and at.obj["metadata"].get("namespace") != "default"
+        severity: Severity = "error" if is_placed else relation.severity  # helm renders an unknown namespace as default
         code = relation.code.replace("{name}", name) or (f"{code}:{name}" if name else code)
         self.findings.append(rule.failed(code, at, message, relation.remedy or remedy, severity))
 
@@ -162,17 +163,18 @@ def _operand(root: Field, path: str, default: object) -> tuple[float | None, str
 
 
 def _limits(limit: Limit, fields: Sequence[Field], result: Evaluation) -> None:
-    """An upper bound of 0 usually means that there is none."""
+    """An upper bound of 0 means that there is none, unless 0 is its declared default."""
     for root in fields:
         operands = (_operand(root, *each) for each in zip((limit.less, limit.than), limit.defaults, strict=True))
         (low, less, low_at), (high, than, high_at) = operands
-        if low is None or not high or not (at := low_at or high_at):
+        if low is None or high is None or (high == 0 and limit.defaults[1] != 0) or not (at := low_at or high_at):
             continue
         result.checked.append(at.obj)
         if low * limit.factor > high or (low * limit.factor == high and not limit.or_equal):
             less = less if limit.factor == 1 else f"{limit.factor:g} times {less}"
             message = f"{than} is {'less' if limit.or_equal else 'not more'} than {less}, so {limit.effect}"
-            remedy = "raise the first value, or lower the second" if low_at and high_at else "change the value"
+            changes = (("raise the first value", limit.than), ("lower the second value", limit.less))
+            remedy = ", or ".join(change for change, path in changes if not path[0].isdecimal())
             code = f"contradiction:{next(step for step in reversed(at.path) if isinstance(step, str))}"
             result.add(limit, at, (code, message, remedy))
 
@@ -188,4 +190,5 @@ def _quorums(quorum: Quorum, fields: Sequence[Field], result: Evaluation) -> Non
         sizes = (len(match.value) if isinstance(match.value, list) else match.value for match in members)
         if (count := sum(size for size in sizes if isinstance(size, int))) > 0 and count % 2 == 0:
             message = f"{count} voting members tolerate no more failures than {count - 1}; {quorum.effect}"
-            result.add(quorum, members[0].at, ("even-quorum", message, f"run {count + 1}"))
+            better = count + 1 if count < 6 else count - 1  # some operators refuse 7 or 9
+            result.add(quorum, members[0].at, ("even-quorum", message, f"run {better}"))

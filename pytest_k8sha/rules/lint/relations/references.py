@@ -47,7 +47,8 @@ class Link:
         group = beside.get("group") or beside.get("apiGroup") or str(beside.get("apiVersion")).rpartition("/")[0]
         if reference.to == "*":
             kinds = ((str(group), str(beside.get("kind"))),)
-        kind = next((k for k in kinds if beside.get("kind", k[1]) == k[1] and group in ("", k[0])), None)
+        named = str(beside.get("kind") or "").lower()  # Velero documents the kind configmap
+        kind = next((k for k in kinds if named in {"", k[1].lower()} and group in ("", k[0])), None)
         if not match or not kind or beside.get("optional"):
             return None
         namespace = str(match.groupdict().get("namespace") or beside.get("namespace") or _namespace(source))
@@ -198,5 +199,6 @@ def _misuses(link: Link, target: Manifest) -> Iterator[Problem]:
         patterns = [str(match.value) for match in find(Field(target.data, FieldPath(target.data)), path)]
         if not any(fnmatchcase(home, pattern) or {"/", "$"} & {*pattern} for pattern in patterns):
             message = f"{name} is in {target.namespace} and does not admit the namespace {home}, so {effect}"
-            remedy = f"add {home} to {path.removesuffix('[]')} of {name}, or move this object to {target.namespace}"
+            admit = f"add {home} to {path.removesuffix('[]')} of {name} and to the namespaces of its controller"
+            remedy = f"move this object to {target.namespace}, or {admit}"
             yield "namespace-not-admitted", message, remedy

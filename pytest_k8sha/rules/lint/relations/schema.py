@@ -72,7 +72,8 @@ class Claim(Relation):
 @dataclass(kw_only=True, eq=False)
 class Limit(Relation):
     """In each mapping ``at``, ``less`` times ``factor`` must be below ``than``. Each is the path of a number, a
-    duration or a schedule, or a constant. ``defaults`` has their two defaults."""
+    duration or a schedule, or a constant. ``defaults`` has their two defaults. A ``than`` of 0 means no limit, unless
+    0 is its default."""
 
     less: str
     than: str

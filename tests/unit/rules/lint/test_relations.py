@@ -22,9 +22,12 @@ VERSIONS = {
     "HelmRelease": "helm.toolkit.fluxcd.io/v2",
     "MariaDB": "k8s.mariadb.com/v1alpha1",
     "KafkaNodePool": "kafka.strimzi.io/v1",
-    "Schedule": "velero.io/v1",
     "HorizontalPodAutoscaler": "autoscaling/v2",
     "IngressRoute": "traefik.io/v1alpha1",
+    "ScaledObject": "keda.sh/v1alpha1",
+    "ExternalSecret": "external-secrets.io/v1",
+    **dict.fromkeys(["ClusterPropagationPolicy", "ClusterOverridePolicy"], "policy.karmada.io/v1alpha1"),
+    **dict.fromkeys(["Schedule", "Restore"], "velero.io/v1"),
     **dict.fromkeys(["Cluster", "ScheduledBackup"], "postgresql.cnpg.io/v1"),
     **dict.fromkeys(["Application", "AppProject"], "argoproj.io/v1alpha1"),
     **dict.fromkeys(["Certificate", "Issuer", "ClusterIssuer"], "cert-manager.io/v1"),
@@ -78,6 +81,12 @@ def route(port):
     return obj("IngressRoute", "web", spec={"routes": [{"services": [{"name": "web", "port": port}]}]})
 
 
+def scaled(**counts):
+    return obj(
+        "ScaledObject", "web", spec={"scaleTargetRef": {"name": "web"}, "triggers": [{"type": "cron"}], **counts}
+    )
+
+
 def lint(*objects, also=()):
     texts = [files.Text("app/a.yaml", "\n---\n".join(map(json.dumps, objects))), *also]
     return linter.lint(files.Texts(texts))
@@ -128,6 +137,26 @@ MISTAKES = [
     ("warning contradiction:args", web(args=[LEASE, "--leader-elect-renew-deadline=20s"])),
     ("error even-quorum", obj("MariaDB", "db", spec=GALERA)),
     ("warning even-quorum", controllers("a", 3), controllers("b", 1)),
+    ("warning namespace-not-admitted:team", obj("Application", "web", "default", spec={"project": "team"}), project()),
+    (
+        "warning other-namespace:team",
+        obj("Application", "web", "argocd", spec={"project": "team"}),
+        obj("AppProject", "team"),
+    ),
+    ("error contradiction:idleReplicaCount", scaled(idleReplicaCount=0)),
+    (
+        "error contradiction:minSyncReplicas",
+        obj("Cluster", "db", spec={"instances": 3, "storage": {"size": "1Gi"}, "minSyncReplicas": 1}),
+    ),
+    (
+        "warning missing-target:patch",
+        obj("Restore", "r", spec={"resourceModifier": {"kind": "configmap", "name": "patch"}}),
+        obj("ConfigMap", "patchs"),
+    ),
+    (
+        "warning claimed-twice:web",
+        *(obj("HelmRelease", name, spec={"releaseName": "web", "targetNamespace": name}) for name in "ab"),
+    ),
 ]
 CORRECT = {
     "the default backup method": [BACKUP, WITH_STORE],
@@ -149,6 +178,20 @@ CORRECT = {
     "an admitted namespace": [APPLICATION, project("sh*")],
     "a lease that outlasts its deadline": [web(args=[LEASE, "--leader-elect-renew-deadline=15s"])],
     "an accepted even number": [obj("MariaDB", "db", spec=GALERA | {"replicasAllowEvenNumber": True})],
+    "a minimum that is written as zero": [scaled(idleReplicaCount=0, minReplicaCount=0)],
+    "a patch that leaves out the other value": [obj("Certificate", "site", spec={"renewBefore": "2200h"})],
+    "a Secret that the operator generates": [
+        obj("MariaDB", "db", spec={"rootPasswordSecretKeyRef": {"name": "root", "generate": True}}),
+        secret("roots"),
+    ],
+    "a schedule of the lost cluster": [obj("Restore", "r", spec={"scheduleName": "daily"}), obj("Schedule", "dayly")],
+    "a Secret that is merged": [
+        obj("ExternalSecret", name, spec={"target": {"name": "db", "creationPolicy": "CreateOrMerge"}}) for name in "ab"
+    ],
+    "an override for the whole cluster": [
+        obj("ClusterPropagationPolicy", "all", "", spec={"dependentOverrides": ["images"]}),
+        obj("ClusterOverridePolicy", "images", ""),
+    ],
     "replicas that do not vote": [obj("MariaDB", "db", spec={"replicas": 2})],
     "pools that are odd together": [controllers("a", 2), controllers("b", 1)],
     "fields of other types": [certificate(issuerRef=[1], duration={}, secretName=[]), obj("MariaDB", "db", spec="x")],
