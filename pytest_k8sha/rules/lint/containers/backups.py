@@ -156,8 +156,7 @@ def _not_kept(container: Container, script: Script, command: Command, dump: Dump
     directory = re.split(r"[$`]", path)[0]
     if not directory.startswith("/") or directory.startswith(("/dev/", "/proc/")) or script.is_open:
         return
-    shells = {other.shell for other in script.commands}
-    if {other.program for other in script.commands if other not in shells}.difference(_LOCAL, catalogue().dumps):
+    if script.programs_without_shells.difference(_LOCAL, catalogue().dumps):
         return
     if any(sleep.line >= command.line for sleep in script.runs("sleep")):  # it may wait for kubectl cp
         return

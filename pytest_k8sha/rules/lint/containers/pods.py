@@ -171,6 +171,12 @@ class Script:
         return frozenset(command.program for command in self.commands)
 
     @cached_property
+    def programs_without_shells(self) -> frozenset[str]:
+        """Leaves out each shell whose commands are among ``commands``."""
+        shells = {command.shell for command in self.commands}
+        return frozenset(command.program for command in self.commands if command not in shells)
+
+    @cached_property
     def is_open(self) -> bool:
         """Whether it runs text that the manifests do not show, which may set any variable or option."""
         return bool(self.runs("source", ".", "eval"))
