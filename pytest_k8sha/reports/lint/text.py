@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from itertools import groupby
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.reports.labels import plural
@@ -46,8 +47,7 @@ def lines(result: Result) -> Iterator[str]:
     counts = [f"{verdict} in {plural(result.objects, 'object')}"]
     counts += [f"{len(result.accepted):,} accepted by exceptions"] if result.accepted else []
     if passing:
-        ((cause, count),) = Counter(finding.cause for finding in passing).most_common(1)
-        counts.append(f"plain `k8sha lint` lists {plural(len(passing), 'other finding')} ({count:,} for {cause})")
+        counts.append(f"plain `k8sha lint` lists {plural(len(passing), 'other finding')}")
     yield "; ".join(counts)
 
 
@@ -62,16 +62,22 @@ def _is_likely_fault(finding: LintFinding, item: TodoItem) -> bool:
 
 
 def _not_checked(result: Result) -> Iterator[str]:
-    """Groups what was not checked by its reason, whole files first. Files of other programs are left out."""
+    """Groups the files and folders that were not checked by their reason, and counts the objects. Files of other
+    programs are left out."""
     groups: dict[tuple[str, str], dict[str, str]] = {}
     unread, parts = result.unread, []
     entries = [e for e in result.skipped if e.reason not in {NOT_A_MANIFEST, NO_OBJECTS, FIELDS_ONLY}]
-    entries += [Skipped("file", p, "a template, or unreadable", p) for p in sorted(unread - {e.name for e in entries})]
+    listed = {entry.name for entry in entries}
+    files = [path for path in sorted(unread - listed) if str(Path(path).parent) not in listed]
+    entries += [Skipped("file", path, "a template, a patch, or unreadable", path) for path in files]
+    counts = Counter(entry.type for entry in entries if entry.type in {"object", "release", "variable"})
     for entry in sorted(entries, key=lambda entry: entry.name not in unread):
-        groups.setdefault((entry.type, entry.reason.partition(";")[0]), {})[entry.name] = entry.reason
+        if entry.type not in counts:
+            groups.setdefault((entry.type, entry.reason.partition(";")[0]), {})[entry.name] = entry.reason
     for (type_, reason), names in groups.items():
         name = next(iter(names)) if len(names) == 1 else plural(len(names), type_)
         parts.append(f"{name} ({names[name] if unread == {name} else reason})")
+    parts += [plural(count, type_) for type_, count in counts.items()]
     parts += [plural(len(result.unknown), "unknown result")] if result.unknown else []
     if parts:
         yield f"not checked: {', '.join(parts)}; --format json lists them"

@@ -34,7 +34,7 @@ WARNED = Rule(
     "correct the field",
 )
 
-_PATCH = re.compile(r"(?:^|[/_.-])patch(?:es)?(?:/|[_.-](?!.*/))[^/]*$")
+PATCH = re.compile(r"(?:^|/)patches/|(?:^|[/_.-])patch(?:es)?(?:/|[_.-](?!.*/))[^/]*$")
 """The path of a file that is merged into another object, and may therefore be incomplete."""
 _UNSET: tuple[Any, ...] = (None, "", [])
 _NESTED = (dict, list)
@@ -57,7 +57,7 @@ class Violation:
 
 def findings(path: str, root: Node, shape: Shape, refused: Rule) -> Iterator[LintFinding]:
     """Reports the first violation of each field."""
-    if _PATCH.search(path):
+    if PATCH.search(path):
         return
     for section, violations in _violations(root, shape).items():
         rule = refused if section == "refused" else WARNED

@@ -15,6 +15,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint import (
     api_versions,
     config_files,
+    constraints,
     fixes,
     objects,
     origins,
@@ -30,7 +31,7 @@ from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments,
 from pytest_k8sha.rules.lint.manifest_set import CLUSTER_SCOPED, ManifestSet, usual_namespace
 from pytest_k8sha.rules.lint.system_rules import rules_for
 from pytest_k8sha.rules.lint.tenants import definitions
-from pytest_k8sha.rules.lint.unrendered import text_of
+from pytest_k8sha.rules.lint.unrendered import KUSTOMIZATIONS, text_of
 from pytest_k8sha.rules.workloads.purposes import purposes
 
 if TYPE_CHECKING:
@@ -45,7 +46,9 @@ if TYPE_CHECKING:
 NOTHING_EVALUATED = 5
 NO_INPUT = "no-input"
 """The cause code of LNT-001 for a path that does not exist, and for standard input that cannot be read."""
-_PLACEHOLDER = re.compile(r"(\S+: +)?[^\s,]*?(<[\w -]+>|\$[{(]?[A-Za-z_]{2}|\{\{|__\w+__|%\w+%|REPLACE|CHANGE|YOUR)")
+_PLACEHOLDER = re.compile(
+    r"(\S+: +)?[^\s,]*?(<[\w -]+>|\$[{(]?[A-Za-z_]{2}|\{\{|__\w+__|%\w+%|\.\.\.|REPLACE|CHANGE|YOUR)"
+)
 
 
 @dataclass(slots=True)
@@ -152,6 +155,8 @@ def _unreadable(problem: FileProblem) -> LintFinding:
     finding = objects.UNREADABLE.finding(path, line, int(line > 0), problem.field, problem.message)
     if os.path.isdir(path):  # noqa: PTH112 - never raises
         return replace(finding, code="no-manifests")
+    if Path(path).name in KUSTOMIZATIONS:
+        finding = replace(finding, remedy="correct the kustomization, or add the file that it includes")
     return finding if os.path.lexists(path) else replace(finding, code=NO_INPUT)
 
 
@@ -161,7 +166,9 @@ def _with_reason(finding: LintFinding, text: Text, lines: list[str]) -> LintFind
     if finding.rule is not objects.UNREADABLE:
         may_be_template = finding.rule is objects.REFUSED and near and not (text.group and text.group.followed)
         is_template = may_be_template and _PLACEHOLDER.match(near[-1], finding.column - 1, finding.column + 200)
-        return replace(finding, has_placeholder=True) if is_template else finding
+        is_incomplete = may_be_template and not text.group and finding.code in {"", "missing-field"}
+        is_patch = is_incomplete and constraints.PATCH.search(text.path)  # of a kustomization that is not in the input
+        return replace(finding, has_placeholder=True) if is_template or is_patch else finding
     if finding.object or "{{" in "".join(near):
         return replace(finding, code="not-rendered")
     is_manifest = text.explicit or re.search(r"(?im)^[\s{\"-]*(apiVersion|kind)\b", text.text)

@@ -354,11 +354,19 @@ def test_a_misspelt_or_misplaced_field_is_broken(name: str, code: int) -> None:
     assert ("warning: LNT-003" in k8sha("lint", ".", "--since", "HEAD", code=code)) == bool(code)
 
 
-@pytest.mark.parametrize(("name", "code"), [("REPLACEME", 0), ("<name>", 0), ("web-YOUR-STAGE", 0), ("Web", 1)])
+@pytest.mark.parametrize(
+    ("name", "code"), [("REPLACEME", 0), ("<name>", 0), ("...", 0), ("web-YOUR-STAGE", 0), ("Web", 1)]
+)
 def test_a_placeholder_is_not_checked(name: str, code: int) -> None:
     write("app.yaml", service(name, "web"))
     assert ("not checked: app.yaml" in k8sha("lint", ".", *BROKEN, code=code)) == (not code)
     k8sha("lint", ".", code=1)
+
+
+@pytest.mark.parametrize(("path", "code"), [("patches/web/replicas.yaml", 0), ("web-patch.yaml", 0), ("web.yaml", 1)])
+def test_a_patch_without_its_kustomization_may_be_incomplete(path: str, code: int) -> None:
+    write(path, {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": 2}})
+    assert (f"not checked: {path}" in k8sha("lint", ".", *BROKEN, code=code)) == (not code)
 
 
 def test_test_data_fails_the_gate_only_if_it_is_named() -> None:

@@ -149,6 +149,7 @@ class LintFinding:
     occurrence: int = 1
     """Counts the objects that one rendering of a template gives this finding."""
     has_placeholder: bool = False
+    """Whether the value may be replaced, or the object completed, before it is applied."""
     strict: bool = False
     """Whether it is a warning that ``--strict`` made an error."""
     id: str = ""
