@@ -50,12 +50,14 @@ FILES = {"apply.sh", "login.sh"}
 """File names that look like a domain."""
 
 NAMES_ALONE = {
+    "reports/openreports.py",
     "systems/velero/external_effects.py",
     "rules/permissions.py",
     "rules/lint/manifest_set.py",
     "rules/lint/skipped.py",
 }
-"""They list kinds that a trial restore leaves out, that a role covers, and that make other objects; none reads them."""
+"""They list kinds that a trial restore leaves out, that a role covers, and that make other objects, or they
+write a file format; none reads such objects."""
 
 
 def texts(path: Path) -> Iterator[str]:
