@@ -48,12 +48,14 @@ class Cron:
     never: bool = False
 
 
-def parse(text: str) -> Cron:
-    """Parses a cron expression. Raises `CronError`."""
+def parse(text: str, fields: int | None = None) -> Cron:
+    """Parses a cron expression, which must have this number of ``fields``, if given. Raises `CronError`."""
     body = _ZONE.sub("", text.strip(), count=1)
     if body.startswith("@"):
         return _descriptor(body)
     parts = body.split()
+    if fields and len(parts) != fields:
+        raise CronError(f"it has {len(parts)} fields instead of {fields}")
     if len(parts) not in {5, 6}:
         raise CronError(f"it has {len(parts)} fields; five are needed, or six with seconds first")
     parts = ["0", *parts] if len(parts) == 5 else parts

@@ -131,7 +131,9 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
             for key, reason in text_files.unchecked_in(manifest.data).items():
                 name = f"{key} in ConfigMap {manifest.name}"
                 result.skipped.append(replace(manifest.as_skipped(reason), type="file", name=name, kind=""))
-    inputs = rule_runner.Inputs(by_kind, rules_for(text.text for text in manifest_texts))
+    releases = {text.path: text.rendering.release for text in manifest_texts if text.rendering}
+    substituted = {path for path, release in releases.items() if release.variables is not None and not release.values}
+    inputs = rule_runner.Inputs(by_kind, rules_for(text.text for text in manifest_texts), substituted)
     for applied in _sets(zip(manifest_texts, documents, strict=True), broken, namespace, texts):
         findings += _judge(applied, inputs, result)
     findings = origins.in_sources(texts.texts, findings, result.skipped)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -47,6 +47,7 @@ class Inputs:
 
     by_kind: Mapping[tuple[str, str], list[Object]]
     rules: Sequence[LintRules]
+    substituted: Collection[str] = ()  # the paths of the renderings in which Flux substitutes variables
 
     @cached_property
     def relations(self) -> list[schema.Declared]:
@@ -103,6 +104,7 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
                     outcome.checked.append(manifest)
     mistakes += _relations(applied, inputs, outcome)
     mistakes += [*limits.refused_pods(applied, scope), *peers.service_ports(applied, scope)]
+    mistakes += [*peers.separate_selectors(applied, scope), *scripts.replaced_variables(applied, inputs.substituted)]
     for config_map in scope.objects("", "ConfigMap"):
         if (embedded := lint_config_map(config_map, scope)) is not None:
             mistakes += embedded

@@ -1,9 +1,10 @@
-"""The rules for the generators and the template of an ApplicationSet."""
+"""The rules for the generators and the template of an ApplicationSet, and for what a project permits."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
@@ -83,6 +84,36 @@ def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
                 message = f"a generator has no parameter {name}"
                 remedy = f"use one of {', '.join(sorted(lacking[0]))}"
                 yield NOT_PLACED.failed(f"unknown-parameter:{name}", at, message, remedy)
+
+
+@lint_rule(NOT_PLACED, kinds=[(GROUP, "Application")])
+def project_permissions(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """These are warnings, because a global project, or a Secret of a repository or cluster, can permit more."""
+    spec, at, lacking = obj.get("spec") or {}, FieldPath(obj, ("spec", "project")), {}
+    project = scope.by_name(GROUP, "AppProject", obj["metadata"]["namespace"]).get(spec.get("project", ""), {})
+    if not (repositories := value_at(project, "spec.sourceRepos")):
+        return
+    for url in (source.get("repoURL") for source in spec.get("sources") or [spec.get("source") or {}]):
+        if not any(_matches(url, pattern) for pattern in repositories):
+            lacking["sourceRepos"] = "its repository"
+    target, entries = spec.get("destination") or {}, project["spec"].get("destinations") or []
+    entries = [entry for entry in entries if _matches(target.get("namespace"), entry.get("namespace"))]
+    if not any(_matches(target.get(key), entry[key]) for entry in entries for key in {"server", "name"} & {*entry}):
+        lacking["destinations"] = "its destination"
+    existing = {"default", "kube-system", obj["metadata"]["namespace"], *scope.by_name("", "Namespace")}
+    creates = "CreateNamespace=true" in (value_at(spec, "syncPolicy.syncOptions") or [])
+    kinds = [entry.get("kind") for entry in project["spec"].get("clusterResourceWhitelist") or []]
+    if creates and target.get("namespace") not in existing and not any(_matches("Namespace", kind) for kind in kinds):
+        lacking["clusterResourceWhitelist"] = "the kind Namespace, which CreateNamespace=true needs for a new namespace"
+    for field, what in lacking.items():
+        message, remedy = f"AppProject {spec['project']} does not permit {what}", f"add it to the project's {field}"
+        yield NOT_PLACED.failed(f"not-permitted:{field}", at, message, remedy, "warning")
+
+
+def _matches(value: str | None, pattern: str | None) -> bool:
+    """In doubt, as with a negation or a variable, a value matches. The spellings of a URL are treated alike."""
+    value, pattern = (re.sub(r"^\w+://|(\.git)?/?$", "", (t or "").lower()).replace(":", "/") for t in (value, pattern))
+    return not (value and pattern) or bool(re.search(r"[!${<]", value + pattern)) or fnmatchcase(value, pattern)
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -9,3 +9,6 @@ Workflow.argoproj.io WorkflowTemplate.argoproj.io CronWorkflow.argoproj.io:
     confused_with: WorkflowTemplate.argoproj.io
     effect: the workflow does not start
   - {at: "spec{,.workflowSpec}.serviceAccountName", to: ServiceAccount, built_in: [default], effect: no pod is created}
+CronWorkflow.argoproj.io:
+  schedules:
+  - {at: "spec.{schedule,schedules[]}", severity: error, effect: no workflow starts}

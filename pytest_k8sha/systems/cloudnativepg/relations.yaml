@@ -74,3 +74,8 @@ Cluster.postgresql.cnpg.io:
     less: smartShutdownTimeout
     than: stopDelay
     effect: the smart shutdown is skipped, and clients are disconnected at once
+ScheduledBackup.postgresql.cnpg.io:
+  schedules:
+  - at: spec.schedule
+    fields: 6
+    effect: the operator, which reads the first field as seconds, refuses it or makes backups at other times

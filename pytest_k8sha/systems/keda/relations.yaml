@@ -1,4 +1,6 @@
 ScaledObject.keda.sh ScaledJob.keda.sh:
+  schedules:
+  - {at: "spec.triggers[type=cron].metadata.{start,end}", severity: error, effect: the trigger fails}
   references:
   - at: spec.triggers[].authenticationRef.name
     to: TriggerAuthentication.keda.sh ClusterTriggerAuthentication.keda.sh

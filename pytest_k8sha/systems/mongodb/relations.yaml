@@ -5,6 +5,8 @@ MongoDBCommunity.mongodbcommunity.mongodb.com:
   quorums:
   - {at: "spec[!arbiters][!memberConfig].members", effect: a primary needs a majority}
 PerconaServerMongoDB.psmdb.percona.com:
+  schedules:
+  - {at: "spec.backup[enabled].tasks[enabled].schedule", effect: the task makes no backup}
   quorums:
   - at: spec[!unsafeFlags.replsetSize][!allowUnsafeConfigurations].{replsets,sharding[enabled].configsvrReplSet}[!arbiter.enabled][!externalNodes].size
     effect: the operator does not run an even number

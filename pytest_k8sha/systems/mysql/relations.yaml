@@ -28,3 +28,6 @@ InnoDBCluster.mysql.oracle.com:
   - {at: spec.secretName, to: Secret, effect: the cluster gets no root account}
   quorums:
   - {at: spec.instances, effect: *group}
+PerconaXtraDBCluster.pxc.percona.com PerconaServerMySQL.ps.percona.com:
+  schedules:
+  - {at: "spec.backup.schedule[].schedule", effect: it makes no backup}

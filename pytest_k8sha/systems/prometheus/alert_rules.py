@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 
 _MEMBERS = frozenset({"cluster", "instance", "node", "pod"})
 """Labels that differ between the members of a healthy group."""
+_AGE = re.compile(r"(?:\w+(?:uptime(?:_in)?_seconds|_status_uptime)|time\(\) - \w+_(?:start|boot)_time\w*)(?:\{.*\})?")
 
 
 def mistakes_of(rule: Object, root: ast.Expr, series: Series, context: RuleContext, at: FieldPath) -> Iterator[Finding]:
@@ -29,6 +31,10 @@ def mistakes_of(rule: Object, root: ast.Expr, series: Series, context: RuleConte
         for operand, comparison, threshold in ((left, operator, right), (right, MIRRORED[operator], left)):
             if isinstance(threshold, ast.NumberLiteral):
                 yield from _threshold(operand, f"{comparison} {threshold.val:g}", context, at / "expr")
+                is_age = comparison in {"<", "<="} and _AGE.fullmatch(str(operand))
+                if is_age and 0 < threshold.val <= (promql.seconds(rule.get("for")) or 0):
+                    message = f"it misses a single restart, after which the condition holds for {threshold.val:g} s"
+                    yield UNRELIABLE.failed("for-outlasts-age", at / "for", message, "remove for, or shorten it")
     for section in ("labels", "annotations"):
         for key, text in (rule.get(section) or {}).items():
             if dropped := [label for label in templates.printed_labels(str(text)) if series.lacks(label)]:

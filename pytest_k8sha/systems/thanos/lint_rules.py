@@ -157,12 +157,16 @@ def _compact(container: Container, flags: list[Setting], at: FieldPath) -> Itera
     if not {"wait", "w"} & {*names} and not pod.is_job and not container.is_init:
         message = "thanos compact exits after one pass, so the container restarts again and again"
         yield INCOMPLETE.failed("compactor-exits", at, message, "add --wait")
-    for flag in flags if "downsampling.disable" not in names and container.version >= (0, 25) else ():
+    periods = {flag.name: durations.seconds(flag.value) or 0 for flag in flags if flag.name.startswith("retention.")}
+    for flag in flags if "downsampling.disable" not in names else ():
         minimum = _MINIMUM_RETENTION.get(flag.name)
-        if minimum and 0 < (durations.seconds(flag.value) or 0) < (durations.seconds(minimum) or 0):
+        if minimum and 0 < periods[flag.name] < (durations.seconds(minimum) or 0):
             message = f"--{flag.name}={flag.value} deletes blocks before they are old enough to be downsampled"
             remedy = f"keep them for {minimum} or more, or add --downsampling.disable"
-            yield DOES_NOT_START.failed("retention-too-short", flag.at, message, remedy)
+            if container.version >= (0, 25):
+                yield DOES_NOT_START.failed("retention-too-short", flag.at, message, remedy)
+            elif periods.get("retention.resolution-1h", 0) > periods[flag.name]:  # it starts, and loses that data
+                yield INCOMPLETE.failed("retention-too-short", flag.at, message, remedy, "error")
 
 
 LINT_RULES = [LintRules.of(__name__, images=[_IMAGE])]

@@ -14,6 +14,8 @@ Schedule.velero.io Backup.velero.io:
     effect: every backup fails validation
   - {at: "spec{,.template}.resourcePolicy.name", to: ConfigMap, effect: every backup fails validation}
 Schedule.velero.io:
+  schedules:
+  - {at: spec.schedule, severity: error, effect: the Schedule fails validation and makes no backup}
   limits:
   - at: spec
     less: schedule

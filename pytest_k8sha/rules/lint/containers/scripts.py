@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
-from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, Container, Script
+from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, TEMPLATES, Container, Script
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.shell import Command
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 
 MISSING_PROGRAM = Rule(
     "LNT-006",
@@ -56,7 +58,23 @@ _SECRET = re.compile(r"(?:PASSWORD|PASSWD|PASS|_PWD|SECRET|SECRET_(?:ACCESS_)?KE
 _FOR_EQUAL_OPERANDS = {
     op: op in {"=", "==", "-eq", "-ge", "-le"} for op in ["=", "==", "-eq", "-ge", "-le", "!=", "-ne", "-gt", "-lt"]
 }
+_WITH_SCRIPTS = {*TEMPLATES, ("", "ConfigMap")}
+_ASSIGNED = re.compile(r"^[ \t]*(?:export |local |for (?=\w+ in ))?(\w+)(?:=| in )(?!.*\$\{\1\b)", re.MULTILINE)
 _SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
+
+
+@lint_rule(UNDEFINED, files="the scripts that a Flux Kustomization with postBuild applies")
+def replaced_variables(applied: ManifestSet, substituted: Collection[str]) -> Iterator[Finding]:
+    scripts = "{data,spec{,.template.spec,.jobTemplate.spec.template.spec}.{containers,initContainers}[]}"
+    opted_out = "metadata.{labels,annotations}['kustomize.toolkit.fluxcd.io/substitute'=disabled]"
+    manifests = [m for m in applied.manifests if m.path in substituted and (m.group, m.kind) in _WITH_SCRIPTS]
+    for root in (Field(manifest.data, FieldPath(manifest.data)) for manifest in manifests):
+        for holder in () if any(find(root, opted_out)) else find(root, scripts):
+            files = [text for text in holder.value.values() if re.match(r"#!.*sh\b", str(text))]
+            code = re.sub(r"(?m)^ *#.*", "", "\n".join([*files, *(f.value for f in find(holder, "{command,args}[]"))]))
+            if names := sorted({*_ASSIGNED.findall(code)} & {*re.findall(r"(?<!\$)\$\{(\w+)\}", code)}):
+                message = f"Flux's postBuild substitution empties the script's own variables: {', '.join(names)}"
+                yield UNDEFINED.failed("replaced-by-flux", holder.at, message, f"write each like $${{{names[0]}}}")
 
 
 @lint_rule(MISSING_PROGRAM, images=ALL_IMAGES)

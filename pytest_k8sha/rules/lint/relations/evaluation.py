@@ -16,12 +16,14 @@ from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.lint.relations.references import Link, Problem, Resolver
-from pytest_k8sha.rules.lint.relations.schema import Claim, Declared, Kind, Limit, Quorum, Reference, Relation, read
+from pytest_k8sha.rules.lint.relations.schema import Claim, Kind, Limit, Quorum, Reference, Relation, Schedule, read
+from pytest_k8sha.rules.lint.variables import PLACEHOLDER
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.lint.relations.schema import Declared
     from pytest_k8sha.rules.workloads.objects import Object
 
 UNRESOLVED = Rule(
@@ -52,7 +54,14 @@ EVEN_QUORUM = Rule(
     "It tolerates no more failures than one member fewer, and a split into halves leaves no majority.",
     "run three or five",
 )
-_RULES = {Reference: UNRESOLVED, Claim: CLAIMED_TWICE, Limit: CONTRADICTION, Quorum: EVEN_QUORUM}
+BAD_CRON = Rule(
+    "LNT-120",
+    "warning",
+    "A schedule that its controller refuses or misreads",
+    "The backup or job never runs, or runs at other times.",
+    "correct the schedule",
+)
+_RULES = {Reference: UNRESOLVED, Claim: CLAIMED_TWICE, Limit: CONTRADICTION, Quorum: EVEN_QUORUM, Schedule: BAD_CRON}
 
 
 @dataclass
@@ -123,7 +132,20 @@ def _amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) ->
     if isinstance(relation, Limit):
         _limits(relation, fields, result)
     elif isinstance(relation, Quorum):
-        _quorums(relation, fields, result)
+        _quorums(relation, [match for match in fields if _runs(match.at.obj, relation.runs)], result)
+    elif isinstance(relation, Schedule):
+        for value, at, _ in (match for match in fields if match.value and not PLACEHOLDER.search(str(match.value))):
+            try:
+                cron.parse(str(value), relation.fields)
+            except cron.CronError as error:
+                remedy = f"write {'second, ' * (relation.fields == 6)}minute, hour, day, month and day of the week"
+                result.add(relation, at, ("invalid-schedule", f"{error}, so {relation.effect}", remedy))
+
+
+def _runs(obj: Object, pattern: str) -> bool:
+    containers = find(Field(obj, FieldPath(obj)), "spec.template.spec.containers[]")
+    lines = ("".join(f"{word.value} " for word in find(each, "{image,command[],args[]}")) for each in containers)
+    return not pattern or any(re.search(pattern, line) for line in lines)
 
 
 def _text(obj: Object, path: str, default: str = "") -> str:

@@ -76,6 +76,14 @@ StatefulSet.apps:
   - at: spec.volumeClaimTemplates[].spec.storageClassName
     to: StorageClass.storage.k8s.io
     effect: no volume is provisioned
+  quorums:
+  - {at: spec.replicas, runs: '^(\S*/)?etcd[:@ ](?![\s\S]*(grpc-proxy|gateway) start)', effect: etcd needs a majority}
+  - {at: spec.replicas, runs: '^(\S*/)?(cp-|kubernetes-)?zookeeper[:@ ]', effect: ZooKeeper needs a majority}
+StatefulSet.apps Deployment.apps:
+  quorums:
+  - at: spec.replicas
+    runs: '^(\S*/)?(redis|valkey)-sentinel[:@ ]|\b(redis|valkey)-(sentinel \S+\.conf|server .*--sentinel\s)'
+    effect: a failover needs a majority of the Sentinels
 Service:
   claims:
   - at: spec.ports[].nodePort

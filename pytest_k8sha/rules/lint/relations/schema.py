@@ -85,12 +85,21 @@ class Limit(Relation):
 @dataclass(kw_only=True, eq=False)
 class Quorum(Relation):
     """The field is the number of voting members, or lists them. Objects of a namespace that have the same value at
-    the path ``shared_by`` form one quorum."""
+    the path ``shared_by`` form one quorum. ``runs`` limits it to workloads with a container that matches this regular
+    expression: its image, command and arguments, each followed by a space."""
 
     shared_by: str = ""
+    runs: str = ""
 
 
-_SECTIONS = {"references": Reference, "claims": Claim, "limits": Limit, "quorums": Quorum}
+@dataclass(kw_only=True, eq=False)
+class Schedule(Relation):
+    """The field is a cron expression with five ``fields``, or with six, of which the first is the second."""
+
+    fields: int = 5
+
+
+_SECTIONS = {"references": Reference, "claims": Claim, "limits": Limit, "quorums": Quorum, "schedules": Schedule}
 
 Declared = tuple[tuple[Kind, ...], list[Relation]]
 

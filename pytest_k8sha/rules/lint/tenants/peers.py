@@ -77,6 +77,22 @@ def service_ports(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
             yield from () if any(find(rule, "to[ipBlock]")) else _untranslated(rule, workloads, applied)
 
 
+@lint_rule(PEERS, files="the pods of a NetworkPolicy's namespace")
+def separate_selectors(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
+    """Finds a podSelector that selects nothing, in the list item after a namespaceSelector or in the only other one."""
+    for policy in scope.objects("networking.k8s.io", "NetworkPolicy"):
+        name, indexes = policy["metadata"]["namespace"], applied.inventory.indexes
+        for peers, at, _ in find(Field(policy, FieldPath(policy)), "spec.{ingress[].from,egress[].to}"):
+            for index, peer in enumerate(peers if applied.shows_pods(name) else []):
+                is_pair = (index or len(peers) == 2) and {*(peers[index - 1] or ())} == {"namespaceSelector"}
+                if is_pair and {*peer} == {"podSelector"} and not any(_dns_peers([peer], at)):
+                    pods = indexes.template_labels(name), indexes.pod_labels(name)
+                    if not any(any(each.select(peer["podSelector"])) for each in pods):
+                        message = "it matches no pod of this namespace; the separate namespaceSelector allows all pods"
+                        remedy = "if they are meant as one peer, put both selectors in one list item"
+                        yield PEERS.failed("selectors-not-combined", at / index / "podSelector", message, remedy)
+
+
 def _untranslated(rule: Field, workloads: list[Workload], applied: ManifestSet) -> Iterator[Finding]:
     """A port is correct if any selected pod has it, or if the rule also allows the port that it is translated to."""
     allowed, in_use, translated = {port.get("port") for port in rule.value["ports"]}, set[object](), {}
