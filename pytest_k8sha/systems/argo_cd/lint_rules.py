@@ -105,8 +105,8 @@ def project_permissions(obj: Object, scope: Scope) -> Iterator[Finding]:
     kinds = [entry.get("kind") for entry in project["spec"].get("clusterResourceWhitelist") or []]
     if creates and target.get("namespace") not in existing and not any(_matches("Namespace", kind) for kind in kinds):
         lacking["clusterResourceWhitelist"] = "the kind Namespace, which CreateNamespace=true needs for a new namespace"
-    for field, what in lacking.items():
-        message, remedy = f"AppProject {spec['project']} does not permit {what}", f"add it to the project's {field}"
+    for field, subject in lacking.items():
+        message, remedy = f"AppProject {spec['project']} does not permit {subject}", f"add it to the project's {field}"
         yield NOT_PLACED.failed(f"not-permitted:{field}", at, message, remedy, "warning")
 
 

@@ -149,6 +149,11 @@ def _labels_per_pod(container: Container) -> set[str]:
     }
 
 
+def _seconds(period: str) -> float:
+    in_days = re.sub(r"(\d{1,9})([wy])", lambda m: f"{int(m[1]) * (7 if m[2] == 'w' else 365)}d", period)
+    return durations.seconds(in_days) or 0
+
+
 def _compact(container: Container, flags: list[Setting], at: FieldPath) -> Iterator[Finding]:
     names, pod = {flag.name for flag in flags}, container.pod
     if pod.replicas > 1 and not any(name.startswith("selector.relabel-config") for name in names):
@@ -157,10 +162,10 @@ def _compact(container: Container, flags: list[Setting], at: FieldPath) -> Itera
     if not {"wait", "w"} & {*names} and not pod.is_job and not container.is_init:
         message = "thanos compact exits after one pass, so the container restarts again and again"
         yield INCOMPLETE.failed("compactor-exits", at, message, "add --wait")
-    periods = {flag.name: durations.seconds(flag.value) or 0 for flag in flags if flag.name.startswith("retention.")}
+    periods = {flag.name: _seconds(flag.value) for flag in flags if flag.name.startswith("retention.")}
     for flag in flags if "downsampling.disable" not in names else ():
         minimum = _MINIMUM_RETENTION.get(flag.name)
-        if minimum and 0 < periods[flag.name] < (durations.seconds(minimum) or 0):
+        if minimum and 0 < periods[flag.name] < _seconds(minimum):
             message = f"--{flag.name}={flag.value} deletes blocks before they are old enough to be downsampled"
             remedy = f"keep them for {minimum} or more, or add --downsampling.disable"
             if container.version >= (0, 25):

@@ -61,6 +61,7 @@ BAD_CRON = Rule(
     "The backup or job never runs, or runs at other times.",
     "correct the schedule",
 )
+_NO_VALUE = re.compile(f"{PLACEHOLDER.pattern}|<|^[A-Z_]*$")
 _RULES = {Reference: UNRESOLVED, Claim: CLAIMED_TWICE, Limit: CONTRADICTION, Quorum: EVEN_QUORUM, Schedule: BAD_CRON}
 
 
@@ -134,7 +135,7 @@ def _amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) ->
     elif isinstance(relation, Quorum):
         _quorums(relation, [match for match in fields if _runs(match.at.obj, relation.runs)], result)
     elif isinstance(relation, Schedule):
-        for value, at, _ in (match for match in fields if match.value and not PLACEHOLDER.search(str(match.value))):
+        for value, at, _ in (match for match in fields if not _NO_VALUE.search(str(match.value))):
             try:
                 cron.parse(str(value), relation.fields)
             except cron.CronError as error:
@@ -144,7 +145,7 @@ def _amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) ->
 
 def _runs(obj: Object, pattern: str) -> bool:
     containers = find(Field(obj, FieldPath(obj)), "spec.template.spec.containers[]")
-    lines = ("".join(f"{word.value} " for word in find(each, "{image,command[],args[]}")) for each in containers)
+    lines = ("".join(f"{part.value} " for part in find(each, "{image,command[],args[]}")) for each in containers)
     return not pattern or any(re.search(pattern, line) for line in lines)
 
 

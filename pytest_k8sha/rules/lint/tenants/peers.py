@@ -88,7 +88,7 @@ def separate_selectors(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
                 if is_pair and {*peer} == {"podSelector"} and not any(_dns_peers([peer], at)):
                     pods = indexes.template_labels(name), indexes.pod_labels(name)
                     if not any(any(each.select(peer["podSelector"])) for each in pods):
-                        message = "it matches no pod of this namespace; the separate namespaceSelector allows all pods"
+                        message = "it matches no pod here, and the namespaceSelector beside it allows all of its pods"
                         remedy = "if they are meant as one peer, put both selectors in one list item"
                         yield PEERS.failed("selectors-not-combined", at / index / "podSelector", message, remedy)
 
