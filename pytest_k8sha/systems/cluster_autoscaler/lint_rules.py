@@ -19,6 +19,7 @@ ONLY_SPOT = Rule(
     "A workload with a disruption budget that may run only on spot nodes",
     "A cloud provider reclaims spot nodes regardless of budgets, and may have none to replace them.",
     "prefer spot nodes with a preferred node affinity, instead of requiring them",
+    not_broken=("only-spot",),
 )
 
 PRIORITIES_KEY = "priorities"

@@ -200,6 +200,8 @@ class Analysis:
         return replace(result, is_conditional=left.is_conditional or right.is_conditional, is_never_empty=False)
 
     def _check_partners(self, operator: str, left: Series, right: Series, is_compared: Callable[[str], bool]) -> None:
+        if any(finding.code == "vectors-never-match" and finding.severity == "error" for finding in self.mistakes):
+            return  # the outer operators of an empty result would only repeat it
         sides = (("left", left, right), ("right", right, left))
         certain = [
             (label, f'{label} is "{value}" on the left and "{right.fixed[label]}" on the right')

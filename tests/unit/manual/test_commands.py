@@ -25,6 +25,7 @@ from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.catalogue import Catalogue
 from tests.unit import problem_sample
 from tests.unit.manual.examples import BLOCKS, FENCE, PAGES, ROOT, Block, blocks, commands
+from tests.unit.rules.lint.test_rendering import SERVICE, WEB
 
 SCRIPTS = [block for block in BLOCKS if block.script]
 OFFLINE = re.compile(
@@ -39,6 +40,7 @@ UNAVAILABLE = re.compile(
 """They need a cluster, a bucket, a browser, another program's output, a particular record, or a package."""
 SAMPLE = {"prod": "east", "analytics": "data-0", "2027-02-01": "2999-01-01"}
 """What the sample record has in place of a reader's cluster and namespace, and a date that stays in the future."""
+ONE_REPLICA = WEB.replace("web", "small") + "---\n" + SERVICE % ("small", "small")
 ANSWERS = "lost-pod\nshop\n2m\nAda\nLi\n"
 """For the questions of `k8sha drill new`."""
 
@@ -165,6 +167,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         problem_sample.write(folder / name / "record.jsonl")
     files = {
         "chaos/partition.yaml": (ROOT / "fixtures" / "chaos" / "partition.yaml").read_text(),
+        "deploy/one-replica.yaml": ONE_REPLICA,
         "cilium-values.yaml": "kubeProxyReplacement: true\n",
         "fleet.yaml": yaml.safe_dump({"clusters": {f"eu-{n}": {"provider": "context"} for n in range(4)}}),
         "tests/test_secrets.py": next(block.text for block in blocks("python") if '"APP-ACC-001"' in block.text),
@@ -172,6 +175,9 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name, text in files.items():
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(text)
+    git = ["git", "-c", "user.name=a", "-c", "user.email=a@example.com"]
+    for arguments in ("init -q", "commit -q --allow-empty -m first", "update-ref refs/remotes/origin/main HEAD"):
+        processes.run([*git, *arguments.split()], cwd=folder, timeout=30)
     return folder
 
 

@@ -25,6 +25,7 @@ from pytest_k8sha.drills import files as drills
 from pytest_k8sha.faults.chaos import files as experiments
 from pytest_k8sha.reports import exceptions
 from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.lint.relations import schema as relations
 from pytest_k8sha.rules.tenancy import mapping
 from tests.unit.manual.examples import ROOT, Block, blocks
 
@@ -104,6 +105,11 @@ def load_workflow(path: Path) -> None:
     assert path.read_text().startswith("# .github/workflows/")
 
 
+def load_hook(path: Path) -> None:
+    offered = {hook["id"] for hook in yaml.safe_load((ROOT / ".pre-commit-hooks.yaml").read_text())}
+    assert {hook["id"] for repo in yaml.safe_load(path.read_text())["repos"] for hook in repo["hooks"]} <= offered
+
+
 LOADERS: dict[str, Callable[[Path], object]] = {
     "apiVersion": load_objects,
     "metadata spec": load_experiment_part,
@@ -119,6 +125,8 @@ LOADERS: dict[str, Callable[[Path], object]] = {
     "clusters": lambda path: read_fleet((), path, Registry()),
     "tenants": mapping.read,
     "exceptions": exceptions.read,
+    "repos": load_hook,
+    "Cache.cache.example.com": relations.read,
     "overlay": lambda path: mutants.load([path]),
 }
 """Top-level keys that identify a file type, and its loader. The first match counts."""

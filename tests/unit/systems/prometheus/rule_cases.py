@@ -49,6 +49,7 @@ NEVER_FIRING = {
     'a{zone="1",zone="2"} > 0': "error contradictory-matchers",
     'a{zone="1"} - a{zone="2"} != 0': "error vectors-never-match",
     'sum(a) / a{zone="2"} > 0': "error vectors-never-match",
+    'sum(a) / a{zone="2"} and a{zone="2"}': "error vectors-never-match",
     'absent(b{job="x"}) and absent(b{job="y"})': "error vectors-never-match",
     "sum by (zone) (a) >= a": "warning vectors-never-match",
     "a > 0 and hour() < 24": "warning vectors-never-match",
