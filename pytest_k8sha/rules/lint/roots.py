@@ -31,6 +31,7 @@ class Rendering:
     package: Package
     release: Release
     output: Future[tuple[str, str]] | None
+    _parsed: dict[str, list[dict[str, Any]]] = field(default_factory=dict, init=False)
 
     @property
     def obstacle(self) -> str:
@@ -51,7 +52,10 @@ class Rendering:
         return documents
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
-        return [document.root.plain() for text in self._by_kind.get(kind, ()) for document in tree.parse(text)[0]]
+        if kind not in self._parsed:
+            documents = (document for text in self._by_kind.get(kind, ()) for document in tree.parse(text)[0])
+            self._parsed[kind] = [document.root.plain() for document in documents]
+        return self._parsed[kind]
 
 
 @dataclass(eq=False)
