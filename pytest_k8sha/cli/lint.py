@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
@@ -83,7 +84,7 @@ def lint(
     finding fails, else 0.
     """
     from pytest_k8sha.core import garbage_collection
-    from pytest_k8sha.rules.lint import fixes
+    from pytest_k8sha.rules.lint import fixes, unrendered
 
     has_pipe = any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths)
     if fix and has_pipe:
@@ -92,7 +93,9 @@ def lint(
         raise UsageError("--since needs a revision, and excludes --baseline and the standard input", value=since)
     if "new" in fail_on and not (baseline or since):
         raise UsageError("--fail-on new needs an earlier result", remedy="add --since REVISION or --baseline FILE")
-    _, rules = ((exceptions or options.EXCEPTIONS.exists()) and options.read_exceptions(exceptions)) or (None, [])
+    # A file with the default name may be a manifest, such as Kyverno's PolicyExceptions.
+    has_default = options.EXCEPTIONS.exists() and not unrendered.KIND.search(unrendered.text_of(options.EXCEPTIONS))
+    _, rules = ((exceptions or has_default) and options.read_exceptions(exceptions)) or (None, [])
 
     counted = "broken" if "broken" in fail_on and "error" not in fail_on else "error"
     run = partial(run_linter, paths, namespace, strict=strict, test_data=counted == "error")
@@ -143,7 +146,7 @@ def _compare(result: Result, file: Path | None, revision: str, paths: Sequence[P
     with checked_out(revision, paths) as earlier_paths:
         earlier = _classify(run_linter(earlier_paths, namespace, test_data=result.fail_on == "error"), [])
     result.findings = baseline.compared(result.findings, [baseline.Entry.of(f.as_dict()) for f in earlier.findings])
-    if unread := sorted(earlier.unread - result.unread):
+    if unread := sorted(earlier.unread - {*map(os.path.relpath, result.unread)}):
         result.notes.append(f"not read or rendered at {revision}, so all their findings are new: {listed(unread)}")
 
 

@@ -41,7 +41,7 @@ class Entry:
         gravity = ("note", "warning", "error").index(data.get("own_severity", data["severity"]))
         gravity += data.get("broken", True) and data["severity"] == "error"
         namespace = ref.get("namespace", "") if ref else None
-        return Entry(rule, name, str(data.get("code", "")), str(data["path"]), namespace, gravity)
+        return Entry(rule, name, str(data.get("code", "")), os.path.relpath(data["path"]), namespace, gravity)
 
     def covers(self, other: Entry) -> bool:
         """Whether a later finding of the same rule and name is the same, or less. Its file may have been renamed, or an

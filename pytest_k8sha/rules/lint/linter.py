@@ -47,7 +47,8 @@ NOTHING_EVALUATED = 5
 NO_INPUT = "no-input"
 """The cause code of LNT-001 for a path that does not exist, and for standard input that cannot be read."""
 _PLACEHOLDER = re.compile(
-    r"(\S+: +)?[^\s,]*?(<[\w -]+>|\$[{(]?[A-Za-z_]{2}|\{\{|__\w+__|%\w+%|\.\.\.|REPLACE|CHANGE|YOUR)"
+    r"(\S+: +)?[^\s,]*?(<[\w -]+>|\$[{(]?[A-Za-z_]{2}|\{\{|__\w+__|%\w+%|\.\.\."
+    r"|(?<![A-Z])(?<!Policy: )(REPLACE|CHANGE|YOUR)(?![\w.-]*: ))"  # not a key, EXCHANGE, or a CronJob's policy
 )
 
 

@@ -93,6 +93,9 @@ class Package:
     def add_fields(self, file: Path, data: dict[str, Any]) -> None:
         """Adds what the fields of a kustomization refer to. Their paths are relative to the folder of ``file``."""
         self.needs_rendering |= not {*data} <= {"apiVersion", "kind", "metadata", "resources"}
+        resources = data.get("resources") or []
+        if not isinstance(resources, list) or any(isinstance(name, dict | list) for name in resources):
+            self.obstacle = "its resources are not a list of paths"
         if any(key.casefold().startswith("helmchart") for key in data):
             self.obstacle = "has helmCharts"
             self.options.add("--enable-helm")
@@ -175,6 +178,9 @@ def find(files: Collection[Path], explicit: Collection[Path]) -> Unrendered:
                 result.skipped.append(not_checked(package, reason))
             else:
                 result.roots.append(package)
+    for file, path in real.items():
+        if path in in_charts and "templates" not in path.parts and _is_manifest(text_of(file)):
+            result.skipped.append(Skipped("file", str(file), "in a chart, but not among its templates", str(file)))
     result.roots.sort(key=lambda package: package.file)
     result.files = {file for file, path in real.items() if path in included and path in candidates}
     return result
@@ -194,6 +200,10 @@ def _changed_kinds(folder: Path, data: dict[str, Any]) -> set[str] | None:
             kinds |= {patch["target"]["kind"]} if "target" in patch else {*KIND.findall(text)} or {""}
         return kinds if data.keys() <= _HARMLESS and all(kind.isalnum() for kind in kinds) else None
     return None
+
+
+def _is_manifest(text: str) -> bool:
+    return bool(KIND.search(text) and re.search(r"(?m)^apiVersion:", text))
 
 
 def _is_chart_crd(file: Path) -> bool:
@@ -216,11 +226,17 @@ def _references(key: str, value: Any) -> Iterator[tuple[str, str]]:
 
 def _may_be_added_later(path: Path) -> bool:
     """Whether a missing path has a variable, or Git ignores it or has it in a submodule."""
-    real, lines = real_path(path), list[str]()
+    real = real_path(path)
     for folder in real.parents:
-        lines += (text_of(folder / ".gitignore") + "\n" + text_of(folder / ".gitmodules")).splitlines()
-    patterns = [line.rpartition("path =")[2].strip().strip("/").removeprefix("**/") for line in lines]
-    return bool(re.search(r"[${<]", str(path))) or any(fnmatch(f"{real}/", f"*/{p}/*") for p in patterns if p)
+        for line in (text_of(folder / ".gitignore") + "\n" + text_of(folder / ".gitmodules")).splitlines():
+            pattern = line.rpartition("path =")[2].strip().rstrip("/")
+            start = "/" if "/" in pattern and not pattern.startswith("**/") else "*/"  # a slash anchors a pattern
+            pattern = pattern.lstrip("/").removeprefix("**/").replace("**/", "*")
+            if pattern and fnmatch(f"/{real.relative_to(folder)}/", f"{start}{pattern}/*"):
+                return True
+        if os.path.lexists(folder / ".git"):
+            break
+    return bool(re.search(r"[${<]", str(path)))
 
 
 def syntax_errors(file: Path, text: str) -> list[FileProblem]:

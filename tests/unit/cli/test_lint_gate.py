@@ -386,3 +386,69 @@ def test_a_monitor_is_used_if_the_server_of_another_folder_selects_it() -> None:
     write("main/server.yaml", monitoring("Prometheus", "main", serviceMonitorSelector={}))
     write("main/kustomization.yaml", {"resources": ["server.yaml"]})
     assert "LNT-072" not in k8sha("lint", ".", *BROKEN)
+
+
+@pytest.mark.parametrize(("key", "value"), [("CHANGE_LOG", "not base64!"), ("EXCHANGE", "a!"), ("YOUR_KEY", "a!")])
+def test_a_word_in_a_key_does_not_make_a_placeholder(key: str, value: str) -> None:
+    write("app.yaml", {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "web"}, "data": {key: value}})
+    assert value not in k8sha("lint", ".", *BROKEN, code=1)
+
+
+def test_a_value_that_only_resembles_a_placeholder_is_broken() -> None:
+    write("service.yaml", service("STOCK-EXCHANGE", "web"))
+    pod = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "example.com/app:1"}]}
+    spec = {
+        "schedule": "0 1 * * *",
+        "concurrencyPolicy": "REPLACE",
+        "jobTemplate": {"spec": {"template": {"spec": pod}}},
+    }
+    write("job.yaml", {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "report"}, "spec": spec})
+    assert {f["path"] for f in linted(".", *BROKEN, code=1)["findings"] if f["broken"]} == {"service.yaml", "job.yaml"}
+
+
+def test_a_manifest_with_the_name_of_the_exceptions_file_is_linted() -> None:
+    write("exceptions.yaml", {"apiVersion": "kyverno.io/v2", "kind": "PolicyException", "metadata": {"name": "web"}})
+    write("app.yaml", *workload())
+    k8sha("lint", ".", code=1)
+    k8sha("lint", ".", "--exceptions", "exceptions.yaml", code=2)
+
+
+def test_an_absolute_path_makes_no_finding_new() -> None:
+    Path("app.yaml").write_text("kind: [\n")
+    commit()
+    assert "are new" not in k8sha("lint", str(Path.cwd()), "--since", "HEAD")
+
+
+@pytest.mark.parametrize(
+    ("where", "pattern", "code"),
+    [
+        (".", "gone.yaml", 0),
+        (".", "/app/gone.yaml", 0),
+        (".", "app/**/*.yaml", 0),
+        ("app", "**/gone.*", 0),
+        (".", "shop/", 1),
+        (".", "/gone.yaml", 1),
+        ("..", "*", 1),
+    ],
+)
+def test_a_missing_resource_is_excused_only_if_git_ignores_it(where: str, pattern: str, code: int) -> None:
+    write("app/kustomization.yaml", {"resources": ["gone.yaml"]})
+    git("init", "-q")
+    Path(where, ".gitignore").write_text(pattern)
+    k8sha("lint", ".", *BROKEN, code=code)
+
+
+def test_a_kustomization_whose_resources_are_not_paths_is_named() -> None:
+    write("app/kustomization.yaml", {"resources": [{"path": "web.yaml"}]})
+    write("app/web.yaml", service("Web", "web"))
+    assert "not checked: app" in k8sha("lint", ".", *BROKEN)
+
+
+def test_a_manifest_beside_the_templates_of_a_chart_is_named() -> None:
+    write("Chart.yaml", {"apiVersion": "v2", "name": "shop", "version": "1.0.0"})
+    write("values.yaml", {"kind": "DaemonSet"})
+    write("templates/web.yaml", *workload())
+    write("deploy/cart.yaml", service("Cart", "cart"))
+    assert [entry["name"] for entry in linted(".", *BROKEN)["skipped"] if entry["type"] == "file"] == [
+        "deploy/cart.yaml"
+    ]
