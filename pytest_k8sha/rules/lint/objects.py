@@ -97,7 +97,7 @@ class Manifest:
 
     @property
     def name(self) -> str:
-        return str(self.data["metadata"].get("name") or self.data["metadata"]["generateName"])
+        return str(self.data["metadata"].get("name") or self.data["metadata"].get("generateName"))
 
     @property
     def namespace(self) -> str:
@@ -278,6 +278,9 @@ def _read_object(result: Document, path: str, root: tree.Node, source: str, *, s
             findings += map(secret_values.without_key, violated) if kind == "Secret" else violated
     elif "." in manifest.group and not problem:
         findings = _check_custom_resource(manifest)
+    if shape is None and (name_node := root.get("metadata", "name")) and not isinstance(name_node.value, str | None):
+        message = f"expected a string, got {structure.describe_type(name_node)}"
+        report.add(REFUSED, name_node, message, remedy="write the name in quotes")
     ref = manifest.ref if root.text("metadata", "name") or root.text("metadata", "generateName") else None
     result.findings += [replace(finding, object=ref) for finding in (*findings, *report.findings)]
     refused = [finding.field for finding in report.findings if finding.rule is REFUSED]

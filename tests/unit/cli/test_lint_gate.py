@@ -452,3 +452,10 @@ def test_a_manifest_beside_the_templates_of_a_chart_is_named() -> None:
     assert [entry["name"] for entry in linted(".", *BROKEN)["skipped"] if entry["type"] == "file"] == [
         "deploy/cart.yaml"
     ]
+
+
+@pytest.mark.parametrize("name", [2024, [None], {"first": "web"}])
+@pytest.mark.parametrize(("version", "kind"), [("postgresql.cnpg.io/v1", "ScheduledBackup"), ("v1", "ConfigMap")])
+def test_a_name_that_is_not_a_string_is_broken(version: str, kind: str, name: Any) -> None:
+    write("app.yaml", {"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": {"schedule": "1"}})
+    assert "LNT-002 metadata.name" in k8sha("lint", ".", *BROKEN, code=1)
