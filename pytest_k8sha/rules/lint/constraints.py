@@ -57,8 +57,6 @@ class Violation:
 
 def findings(path: str, root: Node, shape: Shape, refused: Rule) -> Iterator[LintFinding]:
     """Reports the first violation of each field."""
-    if PATCH.search(path):
-        return
     for section, violations in _violations(root, shape).items():
         rule = refused if section == "refused" else WARNED
         for field, violation in {violation.node.field: violation for violation in reversed(violations)}.items():

@@ -146,6 +146,7 @@ class Document:
     findings: list[LintFinding] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
     complete: bool = True
+    may_be_patch: bool = False
 
 
 _QUOTED_VALUE = re.compile(r'(?m)^[ -]*[\w./-]+: ".*"\r?$')
@@ -154,7 +155,7 @@ _QUOTED_VALUE = re.compile(r'(?m)^[ -]*[\w./-]+: ".*"\r?$')
 @lint_rule(UNREADABLE, REFUSED, UNKNOWN, REMOVED, constraints.WARNED, files="every manifest")
 def read(text: Text) -> Document:
     """Reads the objects of a text. A file that was found in a folder and has no manifest belongs to another program."""
-    result = Document()
+    result = Document(may_be_patch=not text.group and bool(constraints.PATCH.search(text.path)))
     not_a_manifest = Document(skipped=[Skipped("file", text.path, skipped.NOT_A_MANIFEST, text.path)])
     may_be_foreign = not text.explicit and not re.search(r"apiversion|^kind", text.text, re.IGNORECASE | re.MULTILINE)
     if may_be_foreign and (text.hidden or text.path.lower().endswith(".json")):
@@ -274,7 +275,10 @@ def _read_object(result: Document, path: str, root: tree.Node, source: str, *, s
     if shape is not None:
         report.findings += _check_fields(manifest, shape)
         if not any(finding.rule is REFUSED for finding in report.findings):
-            violated = constraints.findings(path, root, shape, REFUSED)  # the other rules can still check the object
+            violated = [*constraints.findings(path, root, shape, REFUSED)]  # the other rules can still check the object
+            if violated and result.may_be_patch:
+                violated = []
+                result.skipped.append(manifest.as_skipped(skipped.PATCH))
             findings += map(secret_values.without_key, violated) if kind == "Secret" else violated
     elif "." in manifest.group and not problem:
         findings = _check_custom_resource(manifest)

@@ -41,6 +41,7 @@ RELEASES: Mapping[str, tuple[str, ...]] = _KindsByGroup()
 NOT_A_MANIFEST = "not a Kubernetes manifest"
 NOT_RENDERED = "remote or generated; pipe the rendered manifests to k8sha lint -"
 NEEDS_VALUE = "needs a value"
+PATCH = "invalid alone, but its path suggests a patch"
 NO_OBJECTS = "no objects"
 NO_RULE = "no rule for the kind"
 FIELDS_ONLY = "only the fields were validated"

@@ -369,6 +369,13 @@ def test_a_patch_without_its_kustomization_may_be_incomplete(path: str, code: in
     assert (f"not checked: {path}" in k8sha("lint", ".", *BROKEN, code=code)) == (not code)
 
 
+def test_a_resource_of_a_kustomization_is_no_patch_whatever_its_name() -> None:
+    write("os-patch.yaml", service("Web", "web"))
+    assert [entry["path"] for entry in linted(".", *BROKEN)["skipped"]][:1] == ["os-patch.yaml"]
+    write("kustomization.yaml", {"resources": ["os-patch.yaml"]})
+    assert "LNT-002" in k8sha("lint", ".", *BROKEN, code=1)
+
+
 def test_test_data_fails_the_gate_only_if_it_is_named() -> None:
     write("pkg/testdata/app.yaml", *workload(replicas="two"))
     assert "not checked: pkg/testdata" in k8sha("lint", ".", *BROKEN)
