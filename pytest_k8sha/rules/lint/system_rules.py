@@ -174,5 +174,6 @@ def server_of(container: Container) -> Server | None:
     image = image_of(container)
     if image is None or image.server is None or container.is_init:
         return None
-    first = next((argument for argument, _ in container.command_line if "entrypoint" not in argument), "-")
+    arguments = (argument for argument, _ in container.command_line)
+    first = next((argument for argument in arguments if not argument.endswith("docker-entrypoint.sh")), "-")
     return image.server if first.startswith("-") or first.rpartition("/")[2] in image.server.programs else None

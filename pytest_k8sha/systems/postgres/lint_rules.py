@@ -58,6 +58,8 @@ def _clone(server: Container, init: Container, command: Command) -> Iterator[Fin
     user = script.resolve(command.option("-U", "--username"))
     names = {*re.findall(rf"user={re.escape(user)} password=\$\{{?(\w+)", script.text)}
     names |= {*re.findall(r"^\$\{?(\w+)", command.assignments.get("PGPASSWORD", ""))}
+    if password := command.assignments.get("PGPASSWORD"):  # a variable with a literal value has been replaced
+        names |= {name for name in command.variables if script.constants.get(name) == password}
     if len({str({**init.env[name], "name": ""}) for name in names & {*init.env}}) > 1:
         message = f"user {user} logs in with two passwords: {' and '.join(sorted(names))}"
         yield REPLICATION.failed("two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo")

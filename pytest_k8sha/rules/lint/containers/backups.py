@@ -87,6 +87,8 @@ def _is_options(argument: str) -> bool:
 
 def may_be_on(script: Script, command: Command, letter: str, name: str) -> bool:
     """Whether anything turns on an option in the shell that runs a command."""
+    if command.shell and "SHELLOPTS" in script.text:
+        return True
     settings = [other.argv[1:] for other in script.runs("set") if other.shell is command.shell]
     settings.append(command.shell.argv[1:] if command.shell else list(script.options))
     return name in script.constants.get("SHELLOPTS", "") or any(option_state(s, letter, name) for s in settings)
@@ -152,7 +154,8 @@ def backup_jobs(container: Container) -> Iterator[Finding]:
 
 
 def _not_kept(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Finding]:
-    path = script.resolve(command.pipeline[-1].writer.output or command.option(*dump.output))
+    last = command.pipeline[-1]
+    path = script.resolve(last.output or command.option(*dump.output) or last.writer.output)
     directory = re.split(r"[$`]", path)[0]
     if not directory.startswith("/") or directory.startswith(("/dev/", "/proc/")) or script.is_open:
         return

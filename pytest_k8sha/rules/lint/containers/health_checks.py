@@ -46,7 +46,7 @@ def escaped_variables(container: Container) -> Iterator[Finding]:
                     yield NOT_EXPANDED.failed(
                         f"escaped-variable:{match[1]}",
                         script.at(command),
-                        f"a backslash keeps the shell from expanding {text}, so {effect} that text",
+                        f"a backslash keeps the shell from expanding ${match[1]}, so {effect} that text",
                         "remove the backslash before each $ of the script",
                     )
 
@@ -58,7 +58,8 @@ def lost_statuses(container: Container) -> Iterator[Finding]:
         for index, command in enumerate(script.commands):
             if {"$?", "${?}"} & {*command.condition} and command.before == ";" and command.keyword != "elif":
                 previous = next((c for c in reversed(script.commands[:index]) if c.arguments or c.assignments), None)
-                if previous and _hides_failure(previous, script.commands[index - 1]):
+                closing = script.commands[index - 1]
+                if previous and closing.blocks == command.blocks and _hides_failure(previous, closing):
                     yield BLIND_CHECK.failed(
                         "status-always-zero",
                         script.at(command),

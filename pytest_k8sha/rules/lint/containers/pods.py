@@ -334,8 +334,9 @@ class Container:
         """The arguments of its main program with their locations, whether or not a wrapper or a shell starts it. A
         script counts only if it does nothing else. Variables with a literal value are replaced."""
         script = self.scripts[0] if self.argv else None
-        commands = [c for c in script.commands if c.program not in {"", "set", "export"}] if script else []
-        if script and script.shell and len(commands) == 1:
+        commands = [c for c in script.commands if c.program != "set" and (c.program or c.assignments)] if script else []
+        has_unknowns = any(c.assignments or any(re.match(r"\$|\S* .*\$", text) for text in c.argv) for c in commands)
+        if script and script.shell and len(commands) == 1 and not has_unknowns:
             return [(argument, script.at(commands[0])) for argument in commands[0].argv]
         values = [REFERENCE.sub(lambda m: self.constants.get(m[1], m[0]), argument) for argument in self.argv]
         return list(zip(values, self._locations, strict=True))[len(values) - len(shell.unwrap(values)) :]

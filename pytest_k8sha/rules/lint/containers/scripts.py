@@ -119,6 +119,8 @@ def _runs_file(script: Script) -> bool:
 def _is_optional(script: Script, command: Command) -> bool:
     """Whether the script may provide the program, tests for it, or has an alternative."""
     last = command.pipeline[-1]
+    while last.operator == ";" and last.end and last.next in {None, last.end}:  # its result is that of its group
+        last = last.end
     has_fallback = last.operator == "||" and last.next is not None and last.next.program not in {"exit", "echo", ""}
     return (
         not _SYSTEM_PATH.fullmatch(command.argv[0])

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 
 _MASKED = re.compile(
     r"\{\{[^{}\n]{0,200}\}\}|[^\t-~]|\$(?=[\s/|])|\b10#|\\[ /]|(?<=\n)\\(?=\w)|(?<=<)>| 2?>(?=/dev/null \])"
+    r"|2?>(?=/dev/null <<<)|&(?=\w+=[^{}\s]{0,200}\})"
 )
 """What the parser gets as letters: templates, text that it misreads, and characters that take several bytes."""
 _MAX_READS = 100_000

@@ -42,10 +42,30 @@ def job(script: str, **variables: str) -> dict[str, Any]:
         ("{ pg_dump || touch failed; } | send; test ! -e failed", ""),
         ("set -x; sh -c 'login $TOKEN'", ""),
         ("sh -xc 'login $TOKEN'", "traced-secret:TOKEN"),
+        ("set -eo pipefail; export SHELLOPTS; bash -c 'pg_dump | send'", ""),
+        ("set -e; for db in a b; do pg_dump -f $db.sql $db; done > /tmp/backup.log", ""),
+        ('psql -h "$(cat /host || echo db)"; [ $? -eq 0 ] || exit 1', ""),
+        ('URL="${URL:-postgres://db/a?x=1&y=2}"; pg_dump | send', "no-pipefail"),
+        ('psql >/dev/null <<< "x"; pg_dump | send', "no-pipefail"),
     ],
 )
 def test_scripts(script: str, expected: str) -> None:
     assert codes(job(script, TOOL="pg_dump")) == expected.split()
+
+
+def test_the_value_of_a_variable_is_not_quoted() -> None:
+    text = json.dumps(job("for u in \\$NAME:$WORD; do echo $u; done", WORD="hunter2"))
+    result = lint(files.Texts([files.Text("input.yaml", text)]))
+    assert "escaped-variable:NAME" in [finding.code for finding in result.findings]
+    assert "hunter2" not in json.dumps([finding.as_dict() for finding in result.findings])
+
+
+def test_a_missing_program_in_a_function_may_have_an_alternative() -> None:
+    for alternative, expected in ((" || wget -q a", []), ("", ["missing-program:curl"])):
+        obj = job("a() { echo try; curl -f a; }; a" + alternative)
+        container = obj["spec"]["template"]["spec"]["containers"][0]
+        container["image"], container["command"][0] = "alpine:3.20", "sh"
+        assert codes(obj) == expected
 
 
 def server(image: str, args: list[str], claim: str, texts: dict[str, str], replicas: int = 1) -> list[Any]:
@@ -107,6 +127,19 @@ def test_replication_that_only_an_init_script_starts(args: list[str], line: str,
 @pytest.mark.parametrize(("claim", "expected"), [("/srv/data", []), ("/mnt/data", ["data-not-on-claim"])])
 def test_a_data_directory(image: str, args: list[str], texts: dict[str, str], claim: str, expected: list[str]) -> None:
     assert codes(*server(image, args, claim, texts)) == expected
+
+
+@pytest.mark.parametrize(
+    ("image", "script"),
+    [
+        ("postgres:17", "export PGDATA=/data/pg; exec docker-entrypoint.sh postgres"),
+        ("postgres:17", "PGDATA=/data/pg exec docker-entrypoint.sh postgres"),
+        ("postgres:17", "/scripts/entrypoint.sh"),
+        ("mongo:8", "exec mongod $ARGUMENTS"),
+    ],
+)
+def test_a_script_may_move_the_data_directory(image: str, script: str) -> None:
+    assert "data-not-on-claim" not in codes(*server(image, ["sh", "-c", script], "/data", {}))
 
 
 def test_a_configuration_that_is_not_in_the_manifests_may_move_the_data_directory() -> None:
