@@ -36,7 +36,16 @@ INI = """[pytest]
 k8sha_clusters = dev=kind{build}
 """
 
-GITHUB = """name: cluster
+_GITHUB_STEPS = """    steps:
+    - uses: actions/checkout@v5
+    - uses: actions/setup-python@v6
+      with:
+        python-version: "3.12"
+    - uses: ./.github/actions/pytest-k8sha
+      with:
+        package: {package}"""
+
+GITHUB = f"""name: cluster
 on: [push, pull_request]
 permissions:
   contents: read
@@ -44,29 +53,15 @@ jobs:
   cluster:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    steps:
-    - uses: actions/checkout@v5
-    - uses: actions/setup-python@v6
-      with:
-        python-version: "3.12"
-    - uses: ./.github/actions/pytest-k8sha
-      with:
-        package: {package}
-        tests: {tests}
+{_GITHUB_STEPS}
+        tests: {{tests}}
 """
 
-GITHUB_LINT = """  lint:
+GITHUB_LINT = f"""  lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
-    steps:
-    - uses: actions/checkout@v5
-    - uses: actions/setup-python@v6
-      with:
-        python-version: "3.12"
-    - uses: ./.github/actions/pytest-k8sha
-      with:
-        package: {package}
-        lint: {lint}
+{_GITHUB_STEPS}
+        lint: {{lint}}
 """
 
 GITLAB = """include:

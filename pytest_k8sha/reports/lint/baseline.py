@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.reports import narrowing
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.engine.finding import without_indexes
@@ -67,9 +68,7 @@ def read(path: Path) -> list[Entry]:
 def compared(findings: Sequence[LintFinding], baseline: Sequence[Entry]) -> list[LintFinding]:
     """Marks each finding as new or not. An entry covers only one, preferably in its own file, so a mistake of one
     environment is new when it is copied to another. A finding whose exception has expired is new."""
-    unused: dict[tuple[str, str], list[Entry]] = {}
-    for entry in baseline:
-        unused.setdefault((entry.rule, entry.name), []).append(entry)
+    unused = grouped(((entry.rule, entry.name), entry) for entry in baseline)
     new = {position: Entry.of(finding.as_dict()) for position, finding in enumerate(findings)}
     for exact in (True, False):
         for position, entry in list(new.items()):

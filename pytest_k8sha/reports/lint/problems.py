@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports import exceptions
 from pytest_k8sha.reports.findings import offenders
@@ -27,9 +28,7 @@ _NO_RUN: dict[str, Any] = dict.fromkeys(("suite", "impact", "cluster", "nodeid",
 
 def report_of(findings: Iterable[LintFinding]) -> tuple[ReportModel, list[LintFinding]]:
     """Returns the report, and the findings in the order that it has them."""
-    groups: dict[tuple[bool, str, str], list[LintFinding]] = {}
-    for finding in findings:
-        groups.setdefault((not finding.broken, finding.own_severity, finding.rule.id), []).append(finding)
+    groups = grouped(((not finding.broken, finding.own_severity, finding.rule.id), finding) for finding in findings)
     ordered = [groups[key] for key in sorted(groups)]  # the first finding of a problem decides how urgent it is
     return ReportModel([*map(_result, ordered)], [], [], []), [finding for group in ordered for finding in group]
 
@@ -92,9 +91,7 @@ def classify(result: LintResult, rules: Sequence[exceptions.Rule]) -> None:
 def ranked(findings: Iterable[LintFinding]) -> list[tuple[TodoItem, list[LintFinding]]]:
     """Returns the to-do list of classified findings. Several files can have a finding with the same id."""
     model, ordered = report_of(findings)
-    by_id: dict[str, list[LintFinding]] = {}
-    for finding in ordered:
-        by_id.setdefault(finding.id, []).append(finding)
+    by_id = grouped((finding.id, finding) for finding in ordered)
     return [
         (item, [finding for p in item.problems for offender in p.findings for finding in by_id.pop(offender.id, ())])
         for item in todo_list(problems(model))

@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import renderers
 from pytest_k8sha.rules.lint.engine import source
@@ -46,10 +47,8 @@ class Rendering:
 
     @cached_property
     def _by_kind(self) -> dict[str, list[str]]:
-        documents: dict[str, list[str]] = {}
-        for text in re.split(r"(?m)^---", self.text):
-            documents.setdefault(match[1] if (match := KIND.search(text)) else "", []).append(text)
-        return documents
+        documents = re.split(r"(?m)^---", self.text)
+        return grouped((match[1] if (match := KIND.search(text)) else "", text) for text in documents)
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
         if kind not in self._parsed:
@@ -83,9 +82,7 @@ class Group:
 def groups(roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[Path]) -> list[Group]:
     """Returns a group for each root that no release deploys, and for each folder whose ``files`` have releases that
     deploy other folders."""
-    folders: dict[Path, list[Path]] = {}
-    for file in files:
-        folders.setdefault(file.parent, []).append(file)
+    folders = grouped((file.parent, file) for file in files)
     plain = [Rendering(Package(at, {*map(real_path, paths)}, paths), Release(), None) for at, paths in folders.items()]
     pool = ThreadPoolExecutor(min(8, os.cpu_count() or 1))
     try:

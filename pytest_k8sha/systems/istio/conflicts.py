@@ -64,7 +64,7 @@ def shared_listeners(gateway: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _conflict(server: Object, rival: Object, *, selects_all: bool) -> tuple[str, str] | None:
-    """Plain HTTP servers are merged, and TLS servers are told apart by their hosts."""
+    """Plain HTTP servers are merged, and TLS servers are distinguished by their hosts."""
     if any(value_at(server, key) != value_at(rival, key) for key in ("port.number", "bind")) or "port" not in server:
         return None
     protocols = {each["port"]["protocol"].upper() for each in (server, rival)}
