@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from filelock import FileLock
 
 from pytest_k8sha.clusters.fleet import Fleet
-from pytest_k8sha.clusters.kube import connection, manifests
+from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.clusters.provisioner import LOCK_DEADLINE, ClusterProvisioner
 from pytest_k8sha.clusters.recover import settle, sweep
@@ -138,8 +138,6 @@ def _check_reachable(session: Session, opened: Fleet) -> None:
     """
     existing = [name for name, cluster in opened.items() if not cluster.state.made]
     jobs = {name: partial(getattr, opened[name], "capabilities") for name in existing}
-    if jobs:
-        connection.warm()  # outside the clusters' timeout
     results = at_once(jobs, REACH)
     timeout_message = f"no response within {REACH:g} s; its credential plugin may be waiting for a login"
     missing = {name: str(answer) for name, answer in results.items() if isinstance(answer, TransportError)}

@@ -23,7 +23,12 @@ SEAMS = {
     "time": {"core/clock.py"},
     "subprocess": {"core/processes.py"},
     "kubernetes": {"clusters/kube/"},
-    "urllib3": {"clusters/kube/client.py", "clusters/kube/tls.py", "clusters/providers/local/download.py"},
+    "urllib3": {
+        "clusters/kube/client.py",
+        "clusters/kube/connection.py",
+        "clusters/kube/tls.py",
+        "clusters/providers/local/download.py",
+    },
     "requests": set(),
 }
 """Which files may import what; a name that ends in / stands for a folder."""
@@ -114,9 +119,10 @@ def test_modules_stay_small() -> None:
 
 
 def test_only_the_client_sends_requests() -> None:
-    """The connection pool of the Kubernetes client is used in one module."""
-    users = [str(p.relative_to(PACKAGE)) for p in MODULES if "pool_manager" in p.read_text()]
-    assert users == ["clusters/kube/client.py"]
+    """The connection pools for Kubernetes are created in one module, and used in one other."""
+    for word, module in (("pool_manager", "connection"), (".pools.", "client")):
+        users = [str(p.relative_to(PACKAGE)) for p in MODULES if word in p.read_text()]
+        assert users == [f"clusters/kube/{module}.py"]
 
 
 def test_no_state_in_module_globals() -> None:

@@ -1,7 +1,7 @@
-"""The only module that sends requests to Kubernetes: raw JSON over the connection pool of ``kubernetes.client``.
+"""The only module that sends requests to Kubernetes: raw JSON over urllib3.
 
-The typed models are never used: they cost seconds on large lists and refuse what real servers send. Retries are off
-(but see `retries`), since one would turn an outage into a success. Works with the client's releases 36 and 37.
+The typed models of ``kubernetes`` are never used: they cost seconds on large lists and refuse what real servers send.
+Retries are off (but see `retries`), since one would turn an outage into a success.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from urllib.parse import urlencode
 import urllib3
 
 from pytest_k8sha import __version__
-from pytest_k8sha.clusters.kube import connection, responses, tls
+from pytest_k8sha.clusters.kube import responses, tls
+from pytest_k8sha.clusters.kube.connection import Connection, Connector
 from pytest_k8sha.clusters.kube.discovery import TIMEOUT, Discovery
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.clusters.kube.responses import Answer as Answer
@@ -30,8 +31,10 @@ from pytest_k8sha.core.model import nonce
 if TYPE_CHECKING:
     from kubernetes.client import ApiClient
 
-    from pytest_k8sha.clusters.kube.credential_source import ContextCredentials, Credential
+    from pytest_k8sha.clusters.kube.credential_source import Credential
     from pytest_k8sha.core.safety.guard import Guard
+
+    _Make = Callable[[], Connection | ApiClient]
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -42,25 +45,25 @@ _CONTENT_TYPES = {"PATCH": "application/merge-patch+json"}
 
 
 class _Lease:
-    """An ``ApiClient`` for the lifetime of a thread."""
+    """A connection for the lifetime of a thread."""
 
-    def __init__(self, client: ApiClient, idle: deque[ApiClient]) -> None:
-        self.client, self._idle = client, idle
+    def __init__(self, connection: Connection, idle: deque[Connection]) -> None:
+        self.connection, self._idle = connection, idle
 
     def __del__(self) -> None:
-        self._idle.append(self.client)
+        self._idle.append(self.connection)
 
 
 class Client:
     """Requests to one cluster as one identity. Usable from several threads; each has connections of its own.
 
-    ``make`` builds an ``ApiClient``; ``private`` is a folder (0700) for keys that must be files; ``headers`` are added
-    to each request. The kubeconfig's impersonation applies unless ``headers`` impersonate another user.
+    ``make`` builds a `Connection` or an ``ApiClient``; ``private`` is a folder (0700) for keys that must be files;
+    ``headers`` are added to each request. The kubeconfig's impersonation applies unless they impersonate another user.
     """
 
     def __init__(
         self,
-        make: Callable[[], ApiClient],
+        make: _Make,
         *,
         guard: Guard,
         private: Path,
@@ -70,7 +73,7 @@ class Client:
     ) -> None:
         self._make = make
         self._local = threading.local()
-        self._idle: deque[ApiClient] = deque()
+        self._idle: deque[Connection] = deque()
         self.guard = guard
         self._private = private
         # Not a plain mapping: a header such as Impersonate-Group may be given several times.
@@ -92,35 +95,37 @@ class Client:
 
     @property
     def api_client(self) -> ApiClient:
-        """This thread's ``ApiClient``. A thread that ends leaves it, and its open connection, to a later one."""
+        """This thread's client of the package ``kubernetes``."""
+        return self._ready()[0].api_client
+
+    def _connect(self) -> Connection:
+        made = self._make.connection() if isinstance(self._make, Connector) else self._make()
+        connection = made if isinstance(made, Connection) else Connection.of(made)
+        if connection.host.startswith("https:"):  # loading the system's certificates is slow
+            tls.pooled(connection.pools.connection_pool_kw)
+            if not connection.verify:
+                tls.unverified(connection.pools)
+        return connection
+
+    @property
+    def _lease(self) -> _Lease:
+        """A thread that ends leaves its connection, and its open socket, to a later one."""
         if not hasattr(self._local, "lease"):
             try:
-                client = self._idle.pop()
+                connection = self._idle.pop()
             except IndexError:
-                client = self._connect()
-            self._local.lease = _Lease(client, self._idle)
+                connection = self._connect()
+            self._local.lease = _Lease(connection, self._idle)
         lease: _Lease = self._local.lease
-        return lease.client
+        return lease
 
-    def _connect(self) -> ApiClient:
-        client = self._make()
-        if str(client.configuration.host).startswith("https:"):  # loading the system's certificates is slow
-            tls.pooled(client.rest_client.pool_manager.connection_pool_kw)
-            if not client.configuration.verify_ssl:
-                tls.unverified(client.rest_client.pool_manager)
-        return client
-
-    def _ready(self) -> tuple[ApiClient, Credential | None]:
-        """Returns this thread's ``ApiClient``, and the current credential if it has a renewable source."""
-        client = self.api_client
-        source: ContextCredentials | None = getattr(client, "source", None)
-        if source is None:
-            return client, None
-        credential = source.credential()
-        if credential.certificate != getattr(client, "certificate", ""):
-            # The old client's connections use an expired certificate.
-            client = self._local.lease.client = self._connect()
-        return client, credential
+    def _ready(self) -> tuple[Connection, Credential]:
+        """Returns this thread's connection, and the current credential."""
+        lease = self._lease
+        credential = lease.connection.source.credential()
+        if credential.certificate != lease.connection.certificate:
+            lease.connection = self._connect()  # the open sockets use an expired certificate
+        return lease.connection, credential
 
     @property
     def impersonates(self) -> bool:
@@ -130,7 +135,7 @@ class Client:
     @property
     def server(self) -> str:
         """The URL of the API server."""
-        return str(self.api_client.configuration.host)
+        return self._lease.connection.host
 
     def request(
         self,
@@ -216,21 +221,20 @@ class Client:
         return response
 
     def socket(self, path: str, *, query: Mapping[str, Any], timeout: float) -> Any:
-        """Opens a WebSocket to a subresource such as ``exec``. Uses its own ``ApiClient``, because the library's stream
-        would modify the shared one while other threads use it.
+        """Opens a WebSocket to a subresource such as ``exec``.
 
         Raises `ApiError` if the server rejects the upgrade, and `TransportError` if there is no response.
         """
+        if self.impersonates:
+            problem = f"{path} cannot be opened as {self.who}: impersonation is not supported for WebSockets"
+            raise Inconclusive(problem, remedy="use the identity's own certificate or token")
+        self.guard.admit("GET", path, query, None)
+        configuration = self.api_client.configuration  # loads the library, in one thread at a time
         from kubernetes.stream.ws_client import get_websocket_url
         from websocket import WebSocketBadStatusException, WebSocketException
 
         from pytest_k8sha.clusters.kube.stream import Stream
 
-        if self.impersonates:
-            problem = f"{path} cannot be opened as {self.who}: impersonation is not supported for WebSockets"
-            raise Inconclusive(problem, remedy="use the identity's own certificate or token")
-        self.guard.admit("GET", path, query, None)
-        configuration = self._make().configuration
         headers = {s["key"]: s["value"] for s in configuration.auth_settings().values() if s.get("value")}
         pairs = [(k, v) for k, values in query.items() for v in (values if isinstance(values, list) else [values])]
         url = get_websocket_url(configuration.host.rstrip("/") + path, pairs)  # type: ignore[no-untyped-call]
@@ -271,8 +275,7 @@ class Client:
     def with_token(self, token: str, *, who: str) -> Client:
         """The same server with a bearer token instead of this identity's credentials."""
         self.guard.run.secrets.add(token)
-        api_key = {"authorization": f"Bearer {token}", "BearerToken": f"Bearer {token}"}
-        return self._derive(lambda: self._anonymous(api_key=dict(api_key)), None, who=who)
+        return self._with_credentials(who, authorization=f"Bearer {token}")
 
     def with_certificate(self, certificate: str, key: str, *, who: str) -> Client:
         """The same server with a client certificate (both PEM). They are kept in the run's private folder."""
@@ -284,11 +287,11 @@ class Client:
             path.touch(mode=0o600)
             path.write_text(text)
             paths[suffix] = str(path)
-        return self._derive(lambda: self._anonymous(cert_file=paths["crt"], key_file=paths["key"]), None, who=who)
+        return self._with_credentials(who, cert_file=paths["crt"], key_file=paths["key"])
 
     def anonymous(self) -> Client:
         """The same server without any credentials."""
-        return self._derive(self._anonymous, None, who="system:anonymous")
+        return self._with_credentials("system:anonymous")
 
     def at(self, url: str, *, server_name: str = "") -> Client:
         """The same identity, speaking to one API server directly and not through the stable address.
@@ -296,24 +299,13 @@ class Client:
         ``url`` is its scheme, host and port. ``server_name`` is the name that its certificate is checked for, where
         that is not the host of ``url``.
         """
-        return self._derive(lambda: connection.redirected(self._make(), url, server_name), self._headers, who=self.who)
+        return self._derive(lambda: self._connect().at(url, server_name), self._headers, who=self.who)
 
-    def _derive(self, make: Callable[[], ApiClient], headers: Mapping[str, str] | None, *, who: str) -> Client:
+    def _derive(self, make: _Make, headers: Mapping[str, str] | None, *, who: str) -> Client:
         return Client(make, guard=self.guard, private=self._private, headers=headers, who=who, discovery=self.discovery)
 
-    def _anonymous(self, **credentials: Any) -> ApiClient:
-        old = self.api_client.configuration
-        from kubernetes.client import ApiClient, Configuration  # not before the first client, as in `at`
-
-        new = Configuration(host=old.host)
-        for name in ("ssl_ca_cert", "ca_cert_data", "verify_ssl", "tls_server_name", "assert_hostname", "proxy"):
-            if hasattr(old, name):
-                setattr(new, name, getattr(old, name))
-        new.retries = False
-        new.connection_pool_maxsize = old.connection_pool_maxsize
-        for name, value in credentials.items():
-            setattr(new, name, value)
-        return ApiClient(configuration=new)
+    def _with_credentials(self, who: str, **credentials: str) -> Client:
+        return self._derive(lambda: self._lease.connection.with_credentials(**credentials), None, who=who)
 
     def look(self, namespace: str) -> Mapping[str, Any] | None:
         """Returns a namespace; None if it does not exist or may not be read.
@@ -337,21 +329,22 @@ class Client:
         *,
         stream: bool,
     ) -> urllib3.BaseHTTPResponse:
-        client, credential = self._ready()
-        sent: Any = urllib3.HTTPHeaderDict(self._headers)
-        sent["Accept"] = "application/json"
-        for key, value in (self._authorization(client, credential) | dict(headers or {})).items():
-            sent[key] = value
+        connection, credential = self._ready()
+        own = {"Accept": "application/json"}
+        if credential.authorization:
+            own["Authorization"] = credential.authorization
+        sent = self._headers.copy()
+        sent.update(own | dict(headers or {}))
         data = None
         if body is not None:
             sent["Content-Type"] = content_type or _CONTENT_TYPES.get(method, "application/json")
             data = body if isinstance(body, bytes) else json.dumps(body).encode()
         pairs = [(k, str(v).lower() if isinstance(v, bool) else v) for k, v in (query or {}).items() if v is not None]
-        url = f"{client.configuration.host.rstrip('/')}{path}" + (f"?{urlencode(pairs, doseq=True)}" if pairs else "")
+        url = f"{connection.host.rstrip('/')}{path}" + (f"?{urlencode(pairs, doseq=True)}" if pairs else "")
         deadline = clock.Deadline(timeout)
         try:
-            response: urllib3.BaseHTTPResponse = client.rest_client.pool_manager.request(
-                method,
+            response = connection.pools.urlopen(
+                method.upper(),
                 url,
                 body=data,
                 headers=urllib3.HTTPHeaderDict((name, _in_utf8(value)) for name, value in sent.items()),
@@ -362,16 +355,9 @@ class Client:
             )
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise _transport(error, method, path) from error
-        if credential and response.status == 401:
-            vars(client)["source"].reject(credential)
+        if response.status == 401:
+            connection.source.reject(credential)
         return response
-
-    @staticmethod
-    def _authorization(client: ApiClient, credential: Credential | None) -> dict[str, str]:
-        if credential:
-            return {"Authorization": credential.authorization} if credential.authorization else {}
-        settings = client.configuration.auth_settings().values()
-        return {s["key"]: s["value"] for s in settings if s.get("in") == "header" and s.get("value")}
 
 
 def _in_utf8(value: str) -> str:

@@ -1,4 +1,7 @@
-"""How an ``ApiClient`` reaches the server of a kubeconfig: its address, the authorities that it trusts, the proxy."""
+"""How requests reach the server of a kubeconfig: its address, the authorities that it trusts, the proxy.
+
+The package ``kubernetes`` takes longer to import than a check takes to run, so it is loaded only for an ``ApiClient``.
+"""
 
 from __future__ import annotations
 
@@ -6,18 +9,23 @@ import ssl
 import threading
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cache
 from hashlib import sha256
+from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from urllib.parse import unquote, urlsplit
 
+import urllib3
+
 from pytest_k8sha.clusters.kube import kubeconfig_rules
-from pytest_k8sha.clusters.kube.credential_source import ContextCredentials, unusable
+from pytest_k8sha.clusters.kube.credential_source import ContextCredentials, Credential, CredentialSource, unusable
 from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.clusters.kube.user_credentials import source_of
 from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.lazy import cached_property
 
 if TYPE_CHECKING:
     from kubernetes.client import ApiClient, Configuration
@@ -26,11 +34,110 @@ POOL = 32
 """Connections kept per thread and cluster."""
 
 _LOADING = threading.Lock()
+_TLS_OPTIONS = {
+    "ssl_ca_cert": "ca_certs",
+    "ca_cert_data": "ca_cert_data",
+    "cert_file": "cert_file",
+    "key_file": "key_file",
+    "tls_server_name": "server_hostname",
+    "assert_hostname": "assert_hostname",
+}
+"""Maps the settings of the package ``kubernetes`` to those of urllib3."""
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Connection:
+    """A server and the credentials for it. ``tls`` has keys of `_TLS_OPTIONS`, and ``certificate`` is the content of
+    its ``cert_file``. Without a ``proxy``, the environment may name one."""
+
+    host: str
+    verify: bool
+    tls: Mapping[str, Any]
+    proxy: str
+    source: ContextCredentials | CredentialSource
+    certificate: str = ""
+
+    @classmethod
+    def of(cls, client: ApiClient) -> Connection:
+        """Returns the connection of an ``ApiClient``, which may be a user's own."""
+        settings, pools = client.configuration, client.rest_client.pool_manager
+
+        def fetch() -> Credential:
+            values = (setting.get("value") for setting in dict[str, Any](settings.auth_settings()).values())
+            return Credential(next(filter(None, values), ""), expires=-inf)
+
+        proxy = "" if type(pools) is urllib3.PoolManager else settings.proxy
+        attributes: dict[str, Any] = {"proxy": proxy, "source": CredentialSource(fetch), "certificate": ""}
+        attributes = {name: getattr(client, name, default) for name, default in attributes.items()}
+        tls = {name: getattr(settings, name, None) for name in _TLS_OPTIONS}
+        connection = cls(str(settings.host), settings.verify_ssl, tls, **attributes)
+        vars(connection).update(api_client=client, pools=pools)
+        return connection
+
+    def at(self, url: str, server_name: str) -> Connection:
+        """Returns the same credentials for another server."""
+        return replace(self, host=url, tls={**self.tls, "tls_server_name": server_name or None})
+
+    def with_credentials(self, authorization: str = "", cert_file: str = "", key_file: str = "") -> Connection:
+        """Returns the same server with other credentials, or with none."""
+        tls = {**self.tls, "cert_file": cert_file or None, "key_file": key_file or None}
+        return replace(self, tls=tls, source=CredentialSource(lambda: Credential(authorization)), certificate="")
+
+    @cached_property
+    def pools(self) -> urllib3.PoolManager:
+        """The open sockets. Raises `EnvironmentFailure` if the proxy cannot be used."""
+        options = {_TLS_OPTIONS[name]: value for name, value in self.tls.items() if value is not None}
+        options |= {"cert_reqs": ssl.CERT_REQUIRED if self.verify else ssl.CERT_NONE, "maxsize": POOL}
+        return self._through_proxy(lambda proxy, headers: _pools(proxy, headers, options))
+
+    @cached_property
+    def api_client(self) -> ApiClient:
+        """A client of the package ``kubernetes``, with sockets of its own. Raises like `pools`."""
+        warm()
+        from kubernetes.client import ApiClient, Configuration
+
+        def refresh(current: Configuration) -> None:
+            authorization = self.source.credential().authorization
+            current.api_key = dict.fromkeys(("authorization", "BearerToken"), authorization) if authorization else {}
+
+        def create(proxy: str, headers: dict[str, str] | None) -> ApiClient:
+            settings.proxy, settings.no_proxy, settings.proxy_headers = proxy or None, "", headers
+            return ApiClient(configuration=settings)
+
+        settings = Configuration()
+        settings.host, settings.verify_ssl = self.host, self.verify
+        vars(settings).update(self.tls, retries=False, connection_pool_maxsize=POOL, refresh_api_key_hook=refresh)
+        refresh(settings)
+        client = self._through_proxy(create)
+        vars(client).update(source=self.source, certificate=self.certificate, proxy=self.proxy)
+        return client
+
+    def _through_proxy(self, create: Callable[[str, dict[str, str] | None], T]) -> T:
+        proxy, headers = proxy_of(self.host, self.proxy), None
+        parts = urlsplit(proxy)
+        if parts.username is not None:
+            pair = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
+            headers = {"proxy-authorization": f"Basic {b64encode(pair.encode()).decode()}"}
+        try:
+            return create(proxy, headers)
+        except (ImportError, AssertionError) as error:
+            problem = f"the proxy {parts.scheme}://{parts.hostname} cannot be used ({error})"
+            raise EnvironmentFailure(problem, remedy="pip install PySocks 'kubernetes>=37'") from error
+
+
+def _pools(proxy: str, headers: dict[str, str] | None, options: dict[str, Any]) -> urllib3.PoolManager:
+    if proxy.lower().startswith("socks"):
+        from urllib3.contrib.socks import SOCKSProxyManager
+
+        return SOCKSProxyManager(proxy, **options)
+    return urllib3.ProxyManager(proxy, proxy_headers=headers, **options) if proxy else urllib3.PoolManager(**options)
 
 
 @dataclass(frozen=True)
 class Connector:
-    """Creates an ``ApiClient`` on each call. All share one source of credentials; one client per thread is enough.
+    """Creates a `Connection`, or an ``ApiClient`` on each call. One per thread is enough.
 
     Certificates and keys are put into files below ``private`` (0700). ``impersonation`` has the headers of a user who
     acts as another user.
@@ -45,38 +152,26 @@ class Connector:
     """Whether a user without credentials is intentionally anonymous."""
 
     def __call__(self) -> ApiClient:
-        """Raises `EnvironmentFailure` when the credentials cannot be used, such as a plugin that fails."""
-        warm()
-        from kubernetes.client import Configuration
+        return self.connection().api_client
 
+    def connection(self) -> Connection:
+        """Raises `EnvironmentFailure` when the credentials cannot be used, such as a plugin that fails."""
         problems = kubeconfig_rules.problems(self.context, self.cluster, self.user, anonymous=self.anonymous)
         if problems:
             raise unusable(self.context, "; ".join(problems), "correct the kubeconfig")
         source = ContextCredentials(self.context, source_of(self.user, self.cluster))
         credential = source.credential()
-        configuration = Configuration()
-        configuration.retries = False
-        configuration.connection_pool_maxsize = POOL
-        configuration.host = str(self.cluster["server"]).split("?")[0].rstrip("/")
-        configuration.verify_ssl = not self.cluster.get("insecure-skip-tls-verify")
-        configuration.tls_server_name = self.cluster.get("tls-server-name") or None
-        configuration.ssl_ca_cert = self._authority()
+        tls = {"ssl_ca_cert": self._authority(), "tls_server_name": self.cluster.get("tls-server-name") or None}
         if credential.key:
-            configuration.cert_file = private_file(self.private, credential.certificate.encode())
-            configuration.key_file = private_file(self.private, credential.key.encode())
+            tls["cert_file"] = private_file(self.private, credential.certificate.encode())
+            tls["key_file"] = private_file(self.private, credential.key.encode())
             try:
-                ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(configuration.cert_file, configuration.key_file)
+                _validate(tls["cert_file"], tls["key_file"])
             except OSError as error:
                 raise unusable(self.context, f"the client certificate or its key cannot be read ({error})") from error
-
-        def refresh(current: Configuration) -> None:
-            authorization = source.credential().authorization
-            current.api_key = dict.fromkeys(("authorization", "BearerToken"), authorization) if authorization else {}
-
-        refresh(configuration)
-        vars(configuration)["refresh_api_key_hook"] = refresh
-        proxy = self.cluster.get("proxy-url") or ""
-        return _connected(configuration, source=source, certificate=credential.certificate, proxy=proxy)
+        host = str(self.cluster["server"]).split("?")[0].rstrip("/")
+        verify, proxy = not self.cluster.get("insecure-skip-tls-verify"), self.cluster.get("proxy-url") or ""
+        return Connection(host, verify, tls, proxy, source, credential.certificate)
 
     def _authority(self) -> str | None:
         data = self.cluster.get("certificate-authority-data")
@@ -88,15 +183,21 @@ class Connector:
             raise EnvironmentFailure(f"certificate-authority-data is not valid base64: {error}") from error
 
 
-class SharedConnector:
-    """Shares one ``ApiClient`` among threads until its certificate expires. For requests with their own connection."""
+@cache  # the name of a private file is the hash of its content
+def _validate(cert_file: str, key_file: str) -> None:
+    ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
 
-    def __init__(self, make: Callable[[], ApiClient]) -> None:
+
+class SharedConnector(Generic[T]):
+    """Shares one `Connection` or ``ApiClient`` among threads until its certificate expires. For requests with their own
+    socket."""
+
+    def __init__(self, make: Callable[[], T]) -> None:
         self._make = make
         self._lock = threading.Lock()
-        self._client: ApiClient | None = None
+        self._client: T | None = None
 
-    def __call__(self) -> ApiClient:
+    def __call__(self) -> T:
         with self._lock:
             client = self._client
             if client is None or vars(client)["source"].credential().certificate != vars(client)["certificate"]:
@@ -105,33 +206,8 @@ class SharedConnector:
 
 
 def redirected(client: ApiClient, url: str, server_name: str) -> ApiClient:
-    """Returns a client for ``url`` with the credentials of ``client``, which must not be used afterwards."""
-    configuration = client.configuration
-    configuration.host, configuration.tls_server_name = url, server_name or None
-    return _connected(
-        configuration, **{name: getattr(client, name, None) for name in ("source", "certificate", "proxy")}
-    )
-
-
-def _connected(configuration: Configuration, **attributes: Any) -> ApiClient:
-    """An ``ApiClient`` with attributes that `pytest_k8sha.clusters.kube.client` reads."""
-    from kubernetes.client import ApiClient
-
-    proxy = proxy_of(configuration.host, attributes["proxy"] or "")
-    configuration.proxy, configuration.no_proxy, configuration.proxy_headers = None, "", None
-    parts = urlsplit(proxy)
-    if proxy:
-        if parts.username is not None:
-            pair = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
-            configuration.proxy_headers = {"proxy-authorization": f"Basic {b64encode(pair.encode()).decode()}"}
-        configuration.proxy = proxy
-    try:
-        client = ApiClient(configuration=configuration)
-    except (ImportError, AssertionError) as error:
-        problem = f"the proxy {parts.scheme}://{parts.hostname} cannot be used ({error})"
-        raise EnvironmentFailure(problem, remedy="pip install PySocks 'kubernetes>=37'") from error
-    vars(client).update(attributes)
-    return client
+    """Returns a client for ``url`` with the credentials of ``client``."""
+    return Connection.of(client).at(url, server_name).api_client
 
 
 def private_file(private: Path, content: bytes) -> str:

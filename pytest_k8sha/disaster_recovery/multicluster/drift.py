@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.identity import DuplicateCluster
 from pytest_k8sha.clusters.identity import duplicates as twins
-from pytest_k8sha.clusters.kube import connection
 from pytest_k8sha.clusters.kube.normalize import built_in, differences, normal, skipped
 from pytest_k8sha.core.add_ons import DriftRule
 from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, RequestError, UsageError
@@ -233,7 +232,6 @@ def gather(
             return error
         return uid, objects, absent
 
-    connection.warm()
     answered = at_once({name: partial(read_cluster, cluster) for name, cluster in clusters.items()}, timeout)
     timeout_message = f"did not answer within {timeout:g} s; its credential plugin may be waiting for a login"
     answers = {name: answered.get(name) or RequestError(f"cluster {name} {timeout_message}") for name in clusters}

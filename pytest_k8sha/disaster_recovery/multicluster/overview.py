@@ -8,7 +8,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.identity import duplicates as twins
-from pytest_k8sha.clusters.kube import connection
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.model import Verdict
@@ -79,7 +78,6 @@ def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) ->
     """
     if timeout <= 0:
         raise UsageError("the timeout must be greater than 0", value=timeout)
-    connection.warm()  # not counted toward the clusters' time
     deadline = clock.Deadline(timeout + GRACE)
     answers = at_once({name: partial(look, cluster, timeout) for name, cluster in clusters.items()}, deadline.seconds)
     statuses = []

@@ -11,19 +11,16 @@ import math
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.kube.connection import SharedConnector, redirected
+from pytest_k8sha.clusters.kube.connection import SharedConnector
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, TransportError
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.faults.probes.protocols import NONCE, Result
 from pytest_k8sha.faults.probes.sample import Outcome
-
-if TYPE_CHECKING:
-    from kubernetes.client import ApiClient
 
 _KINDS = {"refused": Outcome.REFUSED, "reset": Outcome.RESET, "timeout": Outcome.TIMEOUT, "truncated": Outcome.WRONG}
 _CLOSE_CONNECTION = {"Connection": "close"}
@@ -46,18 +43,16 @@ def client_of(order: Mapping[str, Any], *, namespaces: set[str]) -> Client:
     context = kubeconfig.load(order["kubeconfig"] or None, order["context"] or None)
     private = Path(order["private"])
     base_ceiling = Impact.REHEARSE if order.get("rehearsal") else Impact.OBSERVE
-    connect = context.connector(private)
-
-    def create_client() -> ApiClient:
-        return redirected(connect(), order["url"], order["server_name"]) if order.get("url") else connect()
-
+    connect = context.connector(private).connection
     guard = Guard(
         cluster=order["cluster"],
         ceiling=Impact.EXERCISE if namespaces else base_ceiling,
         run=Run(**order["run"]),
         namespaces=namespaces,
     )
-    shared = SharedConnector(create_client)
+    shared = SharedConnector(
+        lambda: connect().at(order["url"], order["server_name"]) if order.get("url") else connect()
+    )
     shared()  # log in now: it may take seconds, which must not count toward the first sample
     return Client(shared, guard=guard, private=private, headers=context.impersonation, who="probe")
 

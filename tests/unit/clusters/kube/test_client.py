@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 import socket
 import struct
 import sys
@@ -262,3 +263,41 @@ def test_many_threads_have_the_same_keys_at_once(tmp_path: Path) -> None:
         assert set(pool.map(found, configs)) == {text}
     (file,) = (tmp_path / "keys").iterdir()
     assert file.stat().st_mode & 0o077 == 0
+
+
+def test_requests_do_not_load_the_client_library(tmp_path: Path) -> None:
+    """The package kubernetes, and what it imports, takes longer to load than a check takes to run."""
+    program = """
+import sys
+from pathlib import Path
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.kube.kubeconfig import Context, single_context
+from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.safety.guard import Guard
+
+url, private = sys.argv[1], Path(sys.argv[2])
+connector = Context("c", single_context("c", {"server": url}, {"token": "secret-token"})).connector(private)
+client = Client(connector, guard=Guard("c", Impact.OBSERVE, Run("run-1", "me", 0)), private=private)
+for identity in (client, client.anonymous(), client.with_token("other-token", who="x"), client.at(url)):
+    identity.get("/version")
+print(sorted({"kubernetes", "requests", "websocket", "aiohttp", "cryptography"} & set(sys.modules)))
+"""
+    with server(respond("200 OK", {})) as (url, heads):
+        assert processes.run([sys.executable, "-c", program, url, str(tmp_path)], timeout=60).stdout == "[]\n"
+    tokens = [re.findall(rb"Bearer (\S+)", head) for head in heads]
+    assert tokens == [[b"secret-token"], [], [b"other-token"], [b"secret-token"]]
+
+
+def test_a_client_is_built_from_a_users_own_api_client(tmp_path: Path) -> None:
+    """Its token is read for each request, is kept for another address, and is left out for an anonymous request."""
+    from kubernetes.client import ApiClient, Configuration
+
+    with server(respond("200 OK", {})) as (url, heads):
+        own = ApiClient(Configuration(host=url, api_key={"BearerToken": "Bearer first"}))
+        built = Client(lambda: own, guard=Guard("t", Impact.OBSERVE, Run("run-1", "me", 0)), private=tmp_path)
+        built.get("/version")
+        own.configuration.api_key["BearerToken"] = "Bearer second"
+        for identity in (built, built.at(url), built.anonymous()):
+            identity.get("/version")
+    assert built.api_client is own
+    assert [re.findall(rb"Bearer (\S+)", head) for head in heads] == [[b"first"], [b"second"], [b"second"], []]
