@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts, Table
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table, read_script
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.systems.mongodb import digests
 from pytest_k8sha.systems.mongodb.session import MongoSession
@@ -21,32 +21,11 @@ root=${first%/*/*}
 """
 """A dump has a directory for each database, and a tar archive may have more directories above those."""
 
-_INSPECT = f"""
-if [ -f "$DUMP" ]; then
-  [ "$(head -c 4 "$DUMP" | od -An -tx1)" = ' 6d e2 99 81' ] || exit {UNSUPPORTED}
-  [ "$(tail -c 4 "$DUMP" | od -An -tx1)" = ' ff ff ff ff' ] || exit {INCOMPLETE}
-  exit
-fi
-{_FIND_ROOT}
-[ -n "$first" ] || exit {UNSUPPORTED}
-if command -v gzip > /dev/null; then find "$root" -name '*.gz' -exec gzip -t {{}} + || exit {INCOMPLETE}; fi
-set -- "$root"/*/
-if [ $# = 1 ] && [ -z "$DATABASE" ] && [ "$1" != "$root/admin/" ]; then echo "database=$(basename "$1")"; fi
-"""
+_INSPECT = read_script(__file__, "dump_inspect.sh", FIND_ROOT=_FIND_ROOT)
 
-_START = """
-mkdir data && mongod --dbpath data --bind_ip 127.0.0.1 --nounixsocket --setParameter ttlMonitorEnabled=false \
-  --fork --logpath "$HOME/server.log"
-"""
+_START = read_script(__file__, "dump_start.sh")
 
-_LOAD = f"""
-set -- --host=127.0.0.1 --stopOnError --bypassDocumentValidation
-[ -d "$DUMP" ] || exec mongorestore "$@" --archive="$DUMP"
-{_FIND_ROOT}
-case $first in *.gz) set -- "$@" --gzip ;; esac
-[ ! -f "$root/oplog.bson" ] || set -- "$@" --oplogReplay
-exec mongorestore "$@" --dir="$root"
-"""
+_LOAD = read_script(__file__, "dump_load.sh", FIND_ROOT=_FIND_ROOT)
 
 SCRIPTS = DumpScripts(
     inspect=_INSPECT,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
@@ -25,25 +26,7 @@ exec "$client" "$@" --batch --column-names --line-numbers --unbuffered --force -
 """Runs the client with the script's arguments. It continues after an error, and prints errors among the rows.
 Descriptor 3 keeps the original standard error open, because containerd closes the input when an output is closed."""
 
-LOG_IN = r"""
-attempt() { said=$("$client" "$@" --connect-timeout=5 --execute='DO 0' 2>&1 < /dev/null); }
-socket='--host=localhost --protocol=socket' tcp="--host=127.0.0.1 --protocol=tcp ${login_port:+--port=$login_port}"
-password=$login_password secret=/etc/mysql/mysql-users-secret/root moco=/mysql-credentials/moco-admin-my.cnf
-[ -n "$password" ] || [ ! -r $secret ] || password=$(cat $secret)
-[ -n "$password" ] || password=$(first_of MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD \
-  MARIADB_MASTER_ROOT_PASSWORD MYSQL_MASTER_ROOT_PASSWORD)
-[ -z "$password" ] || export MYSQL_PWD="$password"
-set -- "--user=${login_user:-${MARIADB_ROOT_USER:-${MYSQL_ROOT_USER:-root}}}"
-[ -n "$login_user$password" ] || [ ! -r $moco ] || set -- --defaults-extra-file=$moco
-if [ -z "$login_port" ] && attempt "$@" $socket; then set -- "$@" $socket
-elif error=${said:-} && attempt "$@" $tcp; then set -- "$@" $tcp
-else
-  case $error in '' | *'ERROR 2002'*) error=$said ;; esac
-  if [ -z "$login_user$password" ] && attempt --user=localroot $socket; then set -- --user=localroot $socket
-  else printf '%s\n' "$error" >&2; exit 1
-  fi
-fi
-"""
+LOG_IN = Path(__file__).with_name("login.sh").read_text()
 """Finds credentials that work, and leaves the client's options in ``$@``. The host is always named, because
 ``MYSQL_HOST`` or an option file could lead to another server. See ``assumptions.yaml`` for the images and operators."""
 

@@ -7,13 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
-    INCOMPLETE,
-    UNSUPPORTED,
-    DumpScripts,
-    Table,
-    sample_width,
-)
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table, read_script, sample_width
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import KILLED
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
@@ -29,65 +23,14 @@ LONG_TRANSACTION = 3600.0
 
 _SCRATCH = f"--no-defaults --protocol=socket --socket={HOME}/mysql.sock --user=root"
 
-_FILES = r"""
-export LC_ALL=C
-files() { if [ -d "$DUMP" ]; then find "$DUMP" -name '*.sql' -o -name '*.sql.gz' | sort; else echo "$DUMP"; fi; }
-content() { case $1 in *.gz) gzip -dc "$1" ;; *) cat "$1" ;; esac; }
-schema() { content "$1" | head -c 2000 | sed -n 's/^-- Host: .* Database: //p'; }
-"""
+_FILES = read_script(__file__, "dump_files.sh")
 
-INSPECT = rf"""{_FILES}
-files > files
-[ -s files ] || exit {UNSUPPORTED}
-begins() {{ content "$file" | head -c 4000 | grep -aEq "$1"; }}
-while read -r file; do
-  if begins '^-- (MySQL|MariaDB) dump|^(Usage: )?(mysqldump|mariadb-dump)[: ]'; then end='^-- Dump completed'
-  elif begins '@OLD_SQL_MODE='; then end='SQL_MODE=@OLD_SQL_MODE'
-  elif [ ! -d "$DUMP" ] && begins '^(CREATE (TABLE|DATABASE)|INSERT INTO) .*`'; then
-    content "$file" | tail -c 2 | grep -q ';' || exit {INCOMPLETE}
-    continue
-  elif [ -z "$(content "$file" | head -c 1)" ]; then exit {INCOMPLETE}
-  else exit {UNSUPPORTED}
-  fi
-  content "$file" | tail -c 1000 | grep -aq "$end" || exit {INCOMPLETE}
-done < files
-if [ -z "$DATABASE" ] && [ -f "$DUMP" ] && [ "$(grep -a '^USE `' "$DUMP" | sort -u | wc -l)" -le 1 ]; then
-  schema "$DUMP" | sed -n 's/^./database=&/p'
-fi
-"""
+INSPECT = _FILES + read_script(__file__, "dump_inspect.sh")
 """The three cases are a dump with comments, one with --skip-comments, and one with --compact."""
 
-START = rf"""{FIND_CLIENT}
-PATH=$PATH:/usr/sbin:/usr/libexec
-server=$(command -v mariadbd || command -v mysqld) || exit 127
-options="--no-defaults --datadir=$HOME/data --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=0 $options"
-[ "$(id -u)" != 0 ] || options="$options --user=root"
-if "$server" --version | grep -qi mariadb; then
-  "$(command -v mariadb-install-db || echo mysql_install_db)" $options --auth-root-authentication-method=normal
-else
-  "$server" $options --initialize-insecure
-fi || exit
-"$server" $options --socket="$HOME/mysql.sock" --pid-file="$HOME/mysql.pid" --skip-networking --loose-mysqlx=OFF \
-  --skip-log-bin --event-scheduler=OFF --performance-schema=OFF --secure-file-priv="$HOME" --max-allowed-packet=1G \
-  > server.log 2>&1 &
-until "$client" {_SCRATCH} --execute='DO 0' 2> /dev/null; do
-  kill -0 $! || {{ cat server.log; exit 1; }}
-  sleep 0.2
-done
-"""
+START = FIND_CLIENT + read_script(__file__, "dump_start.sh", SCRATCH=_SCRATCH)
 
-LOAD = rf"""{FIND_CLIENT}{_FILES}
-skipped='FLUSH PRIVILEGES|CHANGE (MASTER|REPLICATION)|START (SLAVE|REPLICA)|(CREATE|CREATE OR REPLACE|ALTER) USER|GRANT'
-files | while read -r file; do
-  name=$(schema "$file")
-  [ -d "$DUMP" ] && [ -n "$name" ] || name=${{DATABASE:-${{name:-unnamed}}}}
-  quoted=$(printf %s "$name" | sed 's/`/``/g')
-  "$client" {_SCRATCH} --binary-mode --execute="CREATE DATABASE IF NOT EXISTS \`$quoted\`"
-  content "$file" | grep -avE "^(/\*M?![0-9]* )?($skipped) " |
-    "$client" {_SCRATCH} --binary-mode --force --max-allowed-packet=1G --database="$name" > /dev/null
-done
-"$client" {_SCRATCH} --execute='DO 0' || exit {KILLED}
-"""
+LOAD = FIND_CLIENT + _FILES + read_script(__file__, "dump_load.sh", SCRATCH=_SCRATCH, KILLED=KILLED)
 """Skips the statements that would start replication, or lock the scratch server's root user out."""
 
 _OF_USERS = (

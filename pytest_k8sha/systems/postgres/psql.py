@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.disaster_recovery.databases.client_session import LOGIN_REMEDY, ClientSession
@@ -17,21 +18,7 @@ TIMEOUT = 5.0
 """Seconds for one statement. The client enforces it, because the server reports success for a commit that is cancelled
 while it waits for a replica (https://www.postgresql.org/docs/current/warm-standby.html#SYNCHRONOUS-REPLICATION-HA)."""
 
-CONNECT = r"""
-command -v psql > /dev/null || exit 127
-user=postgres password=$(first_of POSTGRESQL_POSTGRES_PASSWORD POSTGRES_POSTGRES_PASSWORD POSTGRESQL_ADMIN_PASSWORD)
-case $(first_of POSTGRESQL_USERNAME POSTGRESQL_USER POSTGRES_USERNAME POSTGRES_USER) in '' | postgres) password= ;; esac
-if [ -z "$password" ] || [ "${login_user:-postgres}" != postgres ]; then
-  user=$(first_of PATRONI_SUPERUSER_USERNAME PGUSER_SUPERUSER POSTGRESQL_USERNAME POSTGRES_USER)
-  password=$(first_of PGPASSWORD PATRONI_SUPERUSER_PASSWORD PGPASSWORD_SUPERUSER POSTGRESQL_PASSWORD POSTGRES_PASSWORD)
-fi
-export PGUSER="${login_user:-${user:-postgres}}" PGPASSWORD="${login_password:-$password}" PGCONNECT_TIMEOUT=5
-export PGPORT="${login_port:-${POSTGRESQL_PORT_NUMBER:-$PGPORT}}" PGHOST="${2:-$PGHOST}"
-export PGOPTIONS='-c datestyle=ISO -c intervalstyle=postgres -c timezone=UTC -c bytea_output=hex -c lc_monetary=C'
-case $PGHOST in /* | localhost | 127.0.0.1) ;; *) unset PGHOST ;; esac
-unset PGHOSTADDR PGSERVICE PGTARGETSESSIONATTRS
-exec psql --no-psqlrc --no-password --quiet --no-align --tuples-only --field-separator-zero --dbname="$1"
-"""
+CONNECT = Path(__file__).with_name("connect.sh").read_text()
 """A script for `Login.shell`. It starts psql with the credentials of the common images, and prefers the superuser where
 an image also has an application's user. Without such a user, Bitnami's image ignores the superuser's own variable.
 Variables that lead to another server are ignored: a replica may have them to copy its primary. The output formats are

@@ -9,83 +9,26 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
-    INCOMPLETE,
-    UNSUPPORTED,
-    DumpScripts,
-    Table,
-    sample_width,
-)
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table, read_script, sample_width
 from pytest_k8sha.extension import nonce
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.redis.session import RedisSession
 
-_FIND = f"""
-file=$DUMP
-[ -f "$file" ] || file=$(find "$DUMP" -type f -name '*.rdb' ! -name '*.base.rdb' ! -name 'temp-*')
-[ -f "$file" ] || exit {UNSUPPORTED}
-"""
+_FIND = read_script(__file__, "dump_find.sh")
 """An archive of the data directory may also hold the base of an append-only file, and an unfinished snapshot."""
 
-_INSPECT = rf"""{_FIND}
-hex() {{ od -An -v -tx1 | tr -d ' \n'; }}
-case $(head -c 5 "$file") in REDIS | VALKE) ;; *) exit {UNSUPPORTED} ;; esac
-case $(tail -c 9 "$file" | hex) in ff*) ;; *) exit {INCOMPLETE} ;; esac
-time=$(head -c 200 "$file" | hex | sed -n 's/.*056374696d65c2\(..\)\(..\)\(..\)\(..\).*/\4\3\2\1/p')
-[ -z "$time" ] || echo "taken=$((0x$time))"
-"""
+_INSPECT = _FIND + read_script(__file__, "dump_inspect.sh")
 """A file ends with the byte ff and a checksum, which the server verifies. Its header has the field ``ctime``."""
 
-_LOAD = f"""{_FIND}
-server=$(command -v valkey-server || command -v redis-server) || exit 127
-cli=$(command -v valkey-cli || command -v redis-cli) || exit 127
-mv "$file" restored.rdb || exit
-"$server" --bind 127.0.0.1 --port 6379 --dir "$HOME" --dbfilename restored.rdb --save '' --appendonly no "$@" &
-until [ "$("$cli" -h 127.0.0.1 -p 6379 PING 2> /dev/null)" = PONG ]; do
-  kill -0 $! 2> /dev/null || {{ wait $!; exit; }}
-  sleep 0.2
-done
-"""
+_LOAD = _FIND + read_script(__file__, "dump_load.sh")
 
 _ERROR = (
     r"(Wrong RDB checksum|Short read or OOM|Unexpected EOF|Can't handle RDB format version \d+|Wrong signature"
     r"|Internal error in RDB reading|module data I can't load|no matching module type)"
 )
 
-_DIGEST = """
-redis.call('SELECT', ARGV[1])
-local function content(key)
-  local kind = redis.call('TYPE', key).ok
-  local size = ({string='STRLEN', list='LLEN', set='SCARD', hash='HLEN', zset='ZCARD', stream='XLEN'})[kind]
-  local parts = {}
-  size = size and redis.call(size, key) or 0
-  if kind == 'string' then parts = {redis.call('GETRANGE', key, 0, 16383)}
-  elseif kind == 'list' then parts = redis.call('LRANGE', key, 0, 99)
-  elseif kind == 'zset' then parts = redis.call('ZRANGE', key, 0, 99, 'WITHSCORES')
-  elseif kind == 'set' and size <= 100 then parts = redis.call('SMEMBERS', key) table.sort(parts)
-  elseif kind == 'hash' and size <= 100 then
-    local flat = redis.call('HGETALL', key)
-    for i = 1, #flat, 2 do parts[#parts + 1] = redis.sha1hex(flat[i]) .. redis.sha1hex(flat[i + 1]) end
-    table.sort(parts)
-  end
-  return redis.sha1hex(key .. ' ' .. kind .. ' ' .. size .. ' ' .. table.concat(parts, ' '))
-end
-local page, zeros = redis.call('SCAN', ARGV[2], 'COUNT', 1000), string.rep('0', ARGV[3])
-local reply = {page[1], 0, 0, redis.call('TIME')[1]}
-for _, key in ipairs(page[2]) do
-  if key:sub(1, 6) ~= 'k8sha_' then
-    local hash = redis.sha1hex(key):sub(1, 16)
-    reply[2], reply[3] = reply[2] + 1, reply[3] + tonumber(hash:sub(1, 8), 16)
-    if hash:sub(17 - #zeros) == zeros then
-      local idle = redis.pcall('OBJECT', 'IDLETIME', key)
-      if type(idle) ~= 'number' or redis.call('OBJECT', 'REFCOUNT', key) ~= 1 then idle = -1 end
-      reply[#reply + 1] = table.concat({hash, content(key), redis.call('PTTL', key) == -1 and 0 or 1, idle}, ' ')
-    end
-  end
-end
-return reply
-"""
+_DIGEST = read_script(__file__, "digest.lua")
 """Digests one page of keys in the server, so that no name or value leaves it. It reads only the values of sampled keys,
 and only the start of large ones, because the server is blocked meanwhile. A shared value has no idle time."""
 

@@ -46,7 +46,7 @@ HOSTS = {
 }
 """Addresses of programs, images and webhooks."""
 
-FILES = {"apply.sh", "docker-entrypoint.sh", "login.sh"}
+FILES = {"apply.sh", "docker-entrypoint.sh", *(path.name for path in PACKAGE.rglob("*.sh"))}
 """File names that look like a domain."""
 
 NAMES_ALONE = {

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from pytest_k8sha.disaster_recovery.databases.operators import Database
@@ -25,6 +26,14 @@ UNSUPPORTED = 93
 
 INCOMPLETE = 94
 """The exit code of `DumpScripts.inspect` for a dump without its end marker, or with a wrong checksum."""
+
+
+def read_script(module_file: str, name: str, **values: object) -> str:
+    """Reads a script next to a module, and replaces ``@NAME@`` with one of ``values`` or of the exit codes above."""
+    script = Path(module_file).with_name(name).read_text()
+    for key, value in {"UNSUPPORTED": UNSUPPORTED, "INCOMPLETE": INCOMPLETE, **values}.items():
+        script = script.replace(f"@{key}@", str(value))
+    return script
 
 
 @dataclass(frozen=True)
