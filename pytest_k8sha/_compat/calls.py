@@ -70,10 +70,6 @@ row_clusters = cached_property(lambda row: " ".join(str(n) for n, cell in enumer
 row_verdicts.attrname, row_clusters.attrname = "verdicts", "clusters"
 
 
-def fault(init: Any, self: Any, name: str, start: float, end: Any, undone: Any) -> None:
-    init(self, name=name, start=start, end=end, undone=undone)
-
-
 def window(init: Any, self: Any, start: Any, end: Any, lasted: Any, failures: int, said: str) -> None:
     init(self, start=start, end=end, lo=lasted[0], hi=lasted[1], failures=failures, said=said)
 
@@ -84,14 +80,6 @@ def clause(
     init(
         self, text=text, figure=figure, limit=limit, unit=unit, lo=value[0], hi=value[1], verdict=verdict, reason=reason
     )
-
-
-def timeline(init: Any, self: Any, *args: Any, **fields: Any) -> None:
-    """The fields had the same order, but were not read from the keys that a record has."""
-    fields |= dict(zip(type(self).model_fields, args, strict=False))
-    if args or "demands" in fields:
-        fields = {"objective": fields.get("demands"), "strip": fields, **fields}
-    init(self, **fields)
 
 
 def trial_fields(init: Any, self: Any, *args: Any, **fields: Any) -> None:

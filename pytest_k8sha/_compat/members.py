@@ -27,7 +27,7 @@ MEMBERS = {
     "clusters.providers.local.build": {"Builder.build": ":build"},
     "reports.html": {"Row.__init__": ":row", "Row.clusters": ":row_clusters", "Row.verdicts": ":row_verdicts"},
     "reports.timeline": {
-        **{f"{name}.__init__": f":{name.lower()}" for name in ("Clause", "Fault", "Timeline", "Window")},
+        **{f"{name}.__init__": f":{name.lower()}" for name in ("Clause", "Window")},
         "Timeline.demands": ":timeline_demands",
     },
     "faults.probes.traffic_thresholds": {

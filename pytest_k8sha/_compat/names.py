@@ -118,7 +118,6 @@ NAMES = {
         "FIRST_LOOK": "FIRST_POLL_INTERVAL",
         "PATIENCE": "RESPONSE_GRACE",
     },
-    "disaster_recovery.multicluster.table": {"VERBS": "disaster_recovery.multicluster.cluster_status:VERBS"},
     "clusters.capabilities": {"PATIENCE": "RETRY_TIMEOUT"},
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
     "clusters.verbs.pods": {

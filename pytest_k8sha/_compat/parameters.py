@@ -42,6 +42,7 @@ PARAMETERS = {
     "clusters.providers.local.ports": "reserve(wanted=first)",
     "clusters.providers.local.supervisor": "Supervisor,main(place=folder)",
     "reports.labels": "plural(one=singular)",
+    "reports.timeline": "Timeline(demands=objective)",
     "suites.availability.certificates": "ask(found=listeners) lasting(wanted=minimum)",
     "suites.availability.control_plane_loss": "quorum(ways=actions)",
     "suites.availability.control_plane_thresholds": "read(given=overrides)",

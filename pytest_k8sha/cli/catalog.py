@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.catalogue import Catalogue
 
 COLUMNS = ("id", "title", "suite", "severity", "impact", "requires", "controls", "mutants")
+INDEX = Path(__file__).with_name("catalog_index.json")
+"""The file and the mutants of each check, and the lint rules. ``ci/docs`` generates it."""
 
 
 @click.command("catalog")
@@ -23,7 +26,13 @@ COLUMNS = ("id", "title", "suite", "severity", "impact", "requires", "controls",
 @options.debug
 def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None:
     """List every check of the suites in FOLDERS (default: the bundled suites)."""
-    rows = described(read(folders))
+    from pytest_k8sha.rules.catalogue import Catalogue
+    from pytest_k8sha.rules.check_index import bundled_checks
+
+    stored = None if folders else index()
+    rows = described(
+        Catalogue({**bundled_checks()}, stored["places"], mutants=stored["mutants"]) if stored else read(folders)
+    )
     if as_json:
         console.dump(rows)
     elif markdown:
@@ -37,6 +46,13 @@ def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None
             ],
         )
         console.say(f"{len(rows)} checks")
+
+
+def index() -> dict[str, Any] | None:
+    """Returns the content of `INDEX`, or None if a third-party system can add to it."""
+    from pytest_k8sha.core.registry import systems
+
+    return json.loads(INDEX.read_bytes()) if all(system.built_in for system in systems()) else None
 
 
 def read(folders: tuple[Path, ...] = ()) -> Catalogue:

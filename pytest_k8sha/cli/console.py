@@ -70,20 +70,11 @@ def working(title: str) -> Iterator[Progress]:
 
 def table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
     """Prints a table. On a pipe the columns are wide enough that no text is truncated."""
-    from rich.box import SIMPLE_HEAD
-    from rich.console import Console
-    from rich.table import Table
-    from rich.text import Text
+    from shutil import get_terminal_size
 
-    grid = Table(box=SIMPLE_HEAD, pad_edge=False)
-    for column in columns:
-        grid.add_column(Text(one_line(column)), overflow="fold")
-    for row in rows:
-        grid.add_row(*(Text(printable(str(cell))) for cell in row))
-    if sys.stdout.isatty():
-        Console(highlight=False).print(grid)
-        return
-    console = Console(width=200, highlight=False, color_system=None)
-    with console.capture() as capture:
-        console.print(grid)
-    say(capture.get().removesuffix("\n"))  # wrapping can move any word to the start of a line
+    from pytest_k8sha.reports import screen
+
+    is_terminal = sys.stdout.isatty()
+    heading, body = screen.table(columns, rows, get_terminal_size().columns if is_terminal else 200)
+    click.secho(printable("\n".join(heading)), bold=is_terminal)
+    say("\n".join(body))  # wrapping can move any word to the start of a line

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import console, options, recorded_run
-from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.cli import catalog, console, options, recorded_run
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -49,7 +48,7 @@ def explain(
     The argument is a check id such as AVL-PDB-001, or a cause or problem id that `k8sha findings` lists. A check or
     a cause needs no run.
     """
-    from pytest_k8sha.reports import json_export, problem_lookup
+    from pytest_k8sha.reports import problem_lookup
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import problems
     from pytest_k8sha.reports.problems.cause_table import cause_table
@@ -73,6 +72,8 @@ def explain(
     names = names or list(dict.fromkeys(row.partition(" ")[0] for row in causes[reference].checks))
     described = [checks[name] for name in names if name in checks]
     if as_json:
+        from pytest_k8sha.reports import json_export
+
         console.dump({"checks": described, **json_export.problems_as_json(matches, model)})
         return
     if check:
@@ -96,10 +97,14 @@ def _check_named(reference: str, checks: dict[str, dict[str, Any]]) -> str:
 def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     """Returns the lint rules, the bundled checks, those of installed systems, and those in ``paths``."""
     from pytest_k8sha.rules.catalogue import Catalogue
+    from pytest_k8sha.rules.check_index import installed_checks
+
+    entries = (spec.as_dict() for spec in {**installed_checks(), **Catalogue.of(paths).checks}.values())
+    checks = {entry["id"]: {key: entry[key] for key in ("id", *_FIELDS)} for entry in entries}
+    if stored := catalog.index():
+        return {**stored["lint_rules"], **checks}
     from pytest_k8sha.rules.lint import reference
 
-    specs = Catalogue.of([bundled("suites")]).checks | Catalogue.of(paths).checks
-    checks = {name: {key: spec.as_dict()[key] for key in ("id", *_FIELDS)} for name, spec in specs.items()}
     return reference.descriptions() | checks
 
 

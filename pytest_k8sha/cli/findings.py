@@ -58,7 +58,7 @@ def findings(
     RUN is a record or its folder (default: k8sha-out). A problem is one object with one cause; `k8sha explain`,
     `k8sha fix` and `k8sha accept` take its id or its cause. The exit code is 0 whatever the problems.
     """
-    from pytest_k8sha.reports import gaps, json_export
+    from pytest_k8sha.reports import gaps
     from pytest_k8sha.reports.labels import plural
     from pytest_k8sha.reports.model import severity_rank
     from pytest_k8sha.reports.problems import problems
@@ -98,6 +98,8 @@ def findings(
     ]
     shown = [problem for problem in matches if accepted or not problem.accepted]
     if as_json:
+        from pytest_k8sha.reports import json_export
+
         hidden = {"filtered": len(everything) - len(matches), "accepted": len(matches) - len(shown)}
         console.dump({**json_export.problems_as_json(shown, model), "hidden": hidden, **_gaps(model)})
         return

@@ -151,7 +151,7 @@ def show(result: Overview) -> None:
     from pytest_k8sha.core import clock
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.disaster_recovery.multicluster import table
-    from pytest_k8sha.disaster_recovery.multicluster.cluster_status import VERBS
+    from pytest_k8sha.disaster_recovery.multicluster.table import VERBS
 
     columns = ["cluster", "state", *table.COLUMNS]
     console.table(columns, [[row[column] for column in columns] for row in table.rows(result, clock.epoch())])

@@ -229,10 +229,11 @@ def suites(values: Iterable[str]) -> list[str]:
 
 def read_exceptions(path: Path | None) -> tuple[Path, list[Rule]] | None:
     """Returns the exceptions file and its accepted findings, or None without a file. Raises `FileProblems`."""
+    if not path and not EXCEPTIONS.exists():
+        return None
     from pytest_k8sha.reports.exceptions import read
 
-    path = path or (EXCEPTIONS if EXCEPTIONS.exists() else None)
-    return (path, read(path)) if path else None
+    return path or EXCEPTIONS, read(path or EXCEPTIONS)
 
 
 def demo_fleet() -> Path:

@@ -83,7 +83,6 @@ def rbac(
     """
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.rules import permissions
-    from pytest_k8sha.rules.tenancy import mapping
 
     if Impact.parse(impact) > Impact.OBSERVE:
         problem = "a role can be generated only for the impact observe"
@@ -97,7 +96,11 @@ def rbac(
     first_look = bool(path) if first_look is None else first_look
     if first_look and click.get_current_context().get_parameter_source("name") is ParameterSource.DEFAULT:
         name = permissions.FIRST_LOOK
-    identities = mapping.impersonated(mapping.read(tenants) if tenants else []) if tenants or first_look else None
+    identities: dict[str, set[str]] | None = {} if first_look else None
+    if tenants:
+        from pytest_k8sha.rules.tenancy import mapping
+
+        identities = mapping.impersonated(mapping.read(tenants))
     secrets = bool(secrets) if first_look else secrets
     labelled_rules = list(permissions.rules(chosen, identities, groups, secrets=secrets))
     if path:

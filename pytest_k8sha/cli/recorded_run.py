@@ -40,7 +40,6 @@ def read(
     from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import load
-    from pytest_k8sha.reports.exceptions import apply
     from pytest_k8sha.reports.teams import select
 
     if not records and not DEFAULT.exists():
@@ -50,6 +49,8 @@ def read(
     model = select(load(paths), teams, namespaces)
     damaged_records.warn(model.digests)
     if rules:
+        from pytest_k8sha.reports.exceptions import apply
+
         apply(model, rules[1], str(rules[0]))
     return model, arguments(records or [DEFAULT], exceptions, teams, namespaces)
 

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pydantic import TypeAdapter
-
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports.fields import read
 from pytest_k8sha.reports.model import Result
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.hash_chain import Line
-
-_RESULT = TypeAdapter(Result)
 
 
 class FailedDrills:
@@ -35,7 +32,8 @@ class FailedDrills:
 
     def results(self) -> list[Result]:
         return [
-            _RESULT.validate_python(
+            read(
+                Result,
                 {
                     "title": f"The drill {name} meets its objectives",
                     "nodeid": f"Drill {name}",
@@ -46,7 +44,7 @@ class FailedDrills:
                     "reason": data.get("reason"),
                     "started": time,
                     "run": run,
-                }
+                },
             )
             for name, (time, run, data) in sorted(self._ends.items())
             if data["verdict"] == Verdict.FAILED

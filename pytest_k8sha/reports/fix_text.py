@@ -8,8 +8,6 @@ import re
 import textwrap
 from typing import TYPE_CHECKING, Any
 
-import yaml
-
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.core import commands
@@ -53,9 +51,15 @@ def _pipe(data: object, line: str) -> str:
     return f"printf %s {commands.quote(_json(data))} | {line}"
 
 
+def _yaml(data: object, *, sort_keys: bool = False) -> str:
+    import yaml
+
+    return yaml.safe_dump(data, sort_keys=sort_keys)
+
+
 def as_yaml(change: Change) -> str:
     """Returns the patch or manifest. Empty for a deletion."""
-    return "" if change.body is None else yaml.safe_dump(change.body, sort_keys=False)
+    return "" if change.body is None else _yaml(change.body)
 
 
 def as_kustomize(change: Change) -> str:
@@ -65,8 +69,8 @@ def as_kustomize(change: Change) -> str:
     target = {"kind": change.kind, "name": re.escape(change.name).replace("\\-", "-")}
     if change.namespace:  # Kustomize treats a manifest without a namespace as one in `default`
         target["namespace"] = f"{change.namespace}|default"
-    entry = yaml.safe_dump([{"target": target}])
-    bodies = (textwrap.indent(yaml.safe_dump(body, sort_keys=False), "    ") for body in _kustomize_bodies(change))
+    entry = _yaml([{"target": target}], sort_keys=True)
+    bodies = (textwrap.indent(_yaml(body), "    ") for body in _kustomize_bodies(change))
     return "patches:\n" + "".join(f"{entry}  patch: |\n{body}" for body in bodies)
 
 

@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import VERBS
-from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, FRAME, NAME, RIGHTS
+from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, FRAME, NAME, RIGHTS, VERBS
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result

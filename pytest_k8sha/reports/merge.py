@@ -12,17 +12,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
-from functools import lru_cache
 from pathlib import Path
 from typing import Annotated, Any
 
-from pydantic import TypeAdapter
-
+from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
 from pytest_k8sha.reports import copies, owners, teams
 from pytest_k8sha.reports.failed_drills import FailedDrills
-from pytest_k8sha.reports.fields import Else, moment
+from pytest_k8sha.reports.fields import Else, moment, read, reader
 from pytest_k8sha.reports.model import (
     ClusterView,
     Digest,
@@ -35,11 +33,7 @@ from pytest_k8sha.reports.model import (
 )
 from pytest_k8sha.rules.system_checks import omitted
 
-_RESULT, _RUN, _TEARDOWN = TypeAdapter(Result), TypeAdapter(RunView), TypeAdapter(Teardown)
-_PATCHES: TypeAdapter[dict[str, RehearsedPatch]] = TypeAdapter(
-    Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})]
-)
-
+_PATCHES = reader(Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})])
 _EARLIEST = datetime.min.replace(tzinfo=UTC)
 _NAMESPACE_OPTION = re.compile(r"--k8sha-namespace[= ](\S+)")
 
@@ -55,6 +49,7 @@ def merge(records: Iterable[RecordFile]) -> ReportModel:
     return merger.model()
 
 
+@garbage_collection.paused()
 def merge_files(paths: Iterable[Path]) -> ReportModel:
     """Like `merge`, but keeps only one line in memory at a time. Raises `UsageError` for a file that is not a
     record."""
@@ -71,8 +66,6 @@ def _beginning(path: Path) -> tuple[str, str, str]:
 
 class _Merger:
     def __init__(self) -> None:
-        self.shared = lru_cache(maxsize=16_384)(str)
-        """Interns strings, because findings repeat their rule, their remedy, and often their subject."""
         self.seen: dict[str, RunView] = {}
         self.results: list[tuple[RunView, Entry]] = []
         self.causes: dict[int, dict[str, Any]] = {}
@@ -106,17 +99,9 @@ class _Merger:
         intact = all(problem.kind == "cut" for problem in record.problems)
         self.digests.append(Digest(record.path, record.head, record.length, intact, problems))
 
-    def _share_texts(self, items: object) -> None:
-        for item in items if isinstance(items, list) else ():
-            for key, value in item.items() if isinstance(item, dict) else ():
-                if isinstance(value, str):
-                    item[key] = self.shared(value)
-                elif key == "object":
-                    self._share_texts([value])
-
     def _start(self, line: Line) -> RunView:
         data = line["data"] if line["kind"] == "run.start" else {}
-        run = _RUN.validate_python({**data, "id": data.get("run") or "unknown", "started": line["time"]})
+        run = read(RunView, {**data, "id": data.get("run") or "unknown", "started": line["time"]})
         if not run.namespaces:  # records of earlier releases have them only in the command line
             run.namespaces = tuple(_NAMESPACE_OPTION.findall(" ".join(run.argv)))
         run.crashed = True  # until its end is read
@@ -127,7 +112,6 @@ class _Merger:
         data = line["data"]
         match line["kind"]:
             case "result":
-                self._share_texts(data.get("findings"))
                 result = recorded_result(data, line["time"], run.id)
                 result.namespaces, result.teams = run.namespaces, run.teams
                 if "cause" in data:
@@ -139,13 +123,13 @@ class _Merger:
             case "drill.start" | "drill.end":
                 self.drills.add(line, run.id)
             case "patches":
-                self.patches |= {(run.id, key): p for key, p in _PATCHES.validate_python(data.get("patches")).items()}
+                self.patches |= {(run.id, key): p for key, p in _PATCHES(data.get("patches")).items()}
             case "teardown":
-                self.teardowns.append(_TEARDOWN.validate_python({**data, "run": run.id}))
+                self.teardowns.append(read(Teardown, {**data, "run": run.id}))
             case "note":
                 self.notes.append(_text(data.get("text")))
             case "run.end":
-                end = _RUN.validate_python(data)
+                end = read(RunView, data)
                 run.crashed, run.ended, run.interrupted = False, line["time"], end.interrupted
                 run.duration, run.exitstatus = end.duration, end.exitstatus
                 run.other_failures = end.other_failures
@@ -226,7 +210,7 @@ def _counting(entries: list[Entry]) -> Result:
 
 def recorded_result(data: dict[str, Any], time: str, run: str) -> Result:
     """Builds a result from the data of a line that was written at ``time``."""
-    result = _RESULT.validate_python({**data, "run": run})
+    result = read(Result, {**data, "run": run})
     result.title = result.title or result.name
     result.on_copy |= result.check.startswith(copies.REHEARSALS)
     result.started = result.started or time

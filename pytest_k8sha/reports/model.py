@@ -8,21 +8,19 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Annotated, Any
 
-from pydantic import BeforeValidator, Field
-
 from pytest_k8sha.core.errors import LOG
 from pytest_k8sha.core.finding import Finding as RuleFinding
 from pytest_k8sha.core.finding import Location
-from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
+from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `fields.read` evaluates the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
-from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Texts, Words
+from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Texts, Words, read
 from pytest_k8sha.reports.run_view import Digest as Digest  # noqa: TC001
 from pytest_k8sha.reports.run_view import RunView as RunView  # noqa: TC001
 from pytest_k8sha.reports.run_view import Teardown as Teardown  # noqa: TC001
 from pytest_k8sha.reports.selection import Selection as Selection
 from pytest_k8sha.reports.totals import Totals as Totals
-from pytest_k8sha.rules.catalogue import Cause  # noqa: TC001 - pydantic reads the annotation
+from pytest_k8sha.rules.catalogue import Cause  # noqa: TC001 - `fields.read` evaluates the annotation
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.owners import Owners
@@ -39,12 +37,7 @@ def severity_rank(severity: str) -> int:
 
 
 _Mapping = Annotated[dict[str, Any], Else()]
-_Severity = Annotated[
-    str,
-    BeforeValidator(lambda value: str(value).lower()),
-    Field(pattern=f"^({'|'.join(filter(None, SEVERITIES))})$"),
-    Else(""),
-]
+_Severity = Annotated[str, lambda value: str(value).lower() if str(value).lower() in SEVERITIES else ""]
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +64,7 @@ class Finding(RuleFinding):
     since: Words = ""
     """When an earlier run first reported it. Empty if it is new, or if the run was not compared."""
 
-    accepted: Annotated[str, BeforeValidator(lambda _: "")] = ""
+    accepted: Annotated[str, lambda _: ""] = ""
     """How an exception accepts it: until when, by whom and why. Never read from a record."""
 
     def as_dict(self) -> dict[str, Any]:
@@ -90,8 +83,9 @@ class Measure:
     hi: Annotated[int | float | str | None, Else(None)] = None
 
 
-def _measures(items: dict[str, Any]) -> list[dict[str, Any]]:
-    return [{**(item if isinstance(item, dict) else {"value": item}), "name": name} for name, item in items.items()]
+def _measures(items: dict[str, Any]) -> tuple[Measure, ...]:
+    values = {name: item if isinstance(item, dict) else {"value": item} for name, item in dict.items(items)}
+    return tuple(read(Measure, {**item, "name": name}) for name, item in values.items())
 
 
 @dataclass(frozen=True)
@@ -148,7 +142,7 @@ class Result:
     run: str
     findings: Annotated[tuple[Annotated[Finding, Else()], ...], Else(())] = ()
     subjects: Counts = field(default_factory=dict)
-    measures: Annotated[tuple[Annotated[Measure, Else()], ...], BeforeValidator(_measures), Else(())] = ()
+    measures: Annotated[tuple[Measure, ...], _measures, Else(())] = ()
     diagnostics: Annotated[dict[str, Any], Else({})] = field(default_factory=dict)
     tables: Annotated[dict[str, Annotated[list[_Mapping], Else()]], Else({})] = field(default_factory=dict)
     timelines: Annotated[tuple[_Mapping, ...], Else(())] = ()

@@ -6,8 +6,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Annotated
 
-from pydantic import BeforeValidator
-
 from pytest_k8sha.reports.fields import Count, Else, Number, Texts, Words
 
 
@@ -28,7 +26,7 @@ class RunView:
     ended: str = ""
     exitstatus: Annotated[int | None, Else(None)] = None
     duration: Number = None
-    interrupted: Annotated[bool, BeforeValidator(bool)] = False
+    interrupted: Annotated[bool, bool] = False
     crashed: bool = False
     results: Count = 0
     other_failures: Annotated[int | None, Else(None)] = None

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from itertools import chain, zip_longest
 from unicodedata import east_asian_width
 
 from pytest_k8sha.core import commands
@@ -85,6 +87,38 @@ def listing(entries: Sequence[str], command: str) -> Part:
         return [*(cut(entry, limit) for entry in entries[:count]), *rest]
 
     return Part([(priority, first(*length)) for priority, length in enumerate(_LENGTHS)])
+
+
+def table(columns: Sequence[str], body: Iterable[Sequence[object]], limit: int) -> tuple[list[str], list[str]]:
+    """Returns the lines of the heading and of the body of a table. The widest columns wrap until it fits ``limit``."""
+    texts = [map(one_line, columns), *([printable(str(cell)).expandtabs() for cell in row] for row in body)]
+    cells = [[text.split("\n") for text in row] for row in texts]
+    padding = [(n > 0) + (n < len(columns) - 1) for n in range(len(columns))]
+    widths = [max(_width(line) for row in cells for line in row[n]) + pad for n, pad in enumerate(padding)]
+    limit = max(0, limit - len(columns) - 1)  # a space before, between and after the columns
+    widths = [min(width, limit) for width in widths]
+    while (excess := sum(widths) - limit) > 0:
+        widest = [n for n, width in enumerate(widths) if width == max(widths)]
+        step = max(widths) - max({0, *widths} - {max(widths)})
+        for done, n in enumerate(widest):
+            share = min(step, round(excess / (len(widest) - done)))
+            widths[n], excess = widths[n] - share, excess - share
+    room = [max(1, width - pad) for width, pad in zip(widths, padding, strict=True)]
+
+    def lines(row: list[list[str]]) -> list[str]:
+        wrapped = [[part for line in cell for part in _fold(line, n)] for cell, n in zip(row, room, strict=True)]
+        grid = (zip(parts, room, strict=True) for parts in zip_longest(*wrapped, fillvalue=""))
+        return [f" {'   '.join(text + ' ' * (n - _width(text)) for text, n in line)} " for line in grid]
+
+    rule = f" {'───'.join('─' * n for n in room)} "
+    heading, *rest = map(lines, cells)
+    return [" " * len(rule), *heading], [rule, *chain(*rest), " " * len(rule)]
+
+
+def _fold(text: str, width: int) -> list[str]:
+    """Wraps a line between words. A longer word starts on its own line, and is split."""
+    count = max(1, width if _width(text) == len(text) else width // 2)
+    return [text] if _width(text) <= width else re.findall(rf"(.{{0,{count - 1}}}\S(?!\S)|.{{{count}}})\s*", text)
 
 
 def _lines(text: str, width: int) -> list[str]:

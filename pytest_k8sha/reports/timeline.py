@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, AliasPath, BaseModel, Field
-
+from pytest_k8sha.reports import fields
 from pytest_k8sha.reports.fields import Count, Counts, Else, Finite, Number, Pair, RecordedVerdict, Size, Text
 
 COLUMNS = 2000
 """The maximum number of columns drawn for a time series."""
 
-_Cut = AfterValidator(lambda columns: columns[:COLUMNS])
-_Numbers = Annotated[tuple[Number, ...], _Cut, Else(())]
-_Numbered = Annotated[tuple[Count, ...], _Cut, Else(())]
+_Numbers = Annotated[tuple[Number, ...], Else(())]
+_Numbered = Annotated[tuple[Count, ...], Else(())]
 
 
-class Fault(BaseModel, frozen=True):
+@dataclass(frozen=True)
+class Fault:
     """When it was injected, from ``start`` to ``end``, and removed; seconds, None where that was not marked."""
 
     name: Text
@@ -25,7 +25,8 @@ class Fault(BaseModel, frozen=True):
     undone: Number
 
 
-class Window(BaseModel, frozen=True):
+@dataclass(frozen=True)
+class Window:
     """A time without a success; each end lies between two moments, None where nothing bounds it. It lasted from ``lo``
     to ``hi`` seconds."""
 
@@ -41,7 +42,8 @@ class Window(BaseModel, frozen=True):
         return self.lo, self.hi
 
 
-class Clause(BaseModel, frozen=True):
+@dataclass(frozen=True)
+class Clause:
     """A clause of the objective, and between which values the figure was measured. ``limit``, ``lo`` and ``hi`` are in
     seconds, or shares of 1."""
 
@@ -64,7 +66,8 @@ class Clause(BaseModel, frozen=True):
         return measured(self.figure, self.value)
 
 
-class Timeline(BaseModel, frozen=True):
+@dataclass(frozen=True)
+class Timeline:
     """What one probe saw. Times are in seconds from its first success on."""
 
     subject: Text
@@ -82,18 +85,20 @@ class Timeline(BaseModel, frozen=True):
     windows_all: Count
     figures: Annotated[dict[Text, Pair], Else({})]
     objective: Annotated[tuple[Annotated[Clause, Else()], ...], Else(())]
-    step: Size = Field(validation_alias=AliasPath("strip", "step"))
-    half: _Numbers = Field(validation_alias=AliasPath("strip", "half"))
-    most: _Numbers = Field(validation_alias=AliasPath("strip", "most"))
-    failed: _Numbered = Field(validation_alias=AliasPath("strip", "failed"))
-    missed: _Numbered = Field(validation_alias=AliasPath("strip", "missed"))
+    step: Size
+    half: _Numbers
+    most: _Numbers
+    failed: _Numbered
+    missed: _Numbered
     file: Text
     digest: Text
 
     @classmethod
     def read(cls, data: dict[str, Any]) -> Timeline:
         """Parses the data from a record."""
-        return cls.model_validate(data)
+        strip = data["strip"] if isinstance(data.get("strip"), dict) else {}
+        strip = {key: value[:COLUMNS] if isinstance(value, list | tuple) else value for key, value in strip.items()}
+        return fields.read(cls, data | {key: strip.get(key) for key in ("step", "half", "most", "failed", "missed")})
 
     @property
     def lost(self) -> int:

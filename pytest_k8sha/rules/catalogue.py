@@ -6,7 +6,7 @@ import importlib.util
 import re
 import sys
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import KW_ONLY, asdict, dataclass, field, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 from functools import update_wrapper
 from inspect import signature
 from pathlib import Path
@@ -67,7 +67,7 @@ class Cause:
     """The causes that are symptoms of this one on the same object. Their findings join its problem."""
 
     def as_dict(self) -> dict[str, Any]:
-        return {key: value for key, value in asdict(self).items() if value}
+        return {key: value for key, value in vars(self).items() if value}
 
 
 @dataclass(frozen=True)

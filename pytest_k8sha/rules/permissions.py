@@ -182,7 +182,8 @@ def as_yaml(name: str, labelled_rules: Iterable[tuple[str, dict[str, Any]]]) -> 
     import yaml
 
     def dumped(value: Any) -> str:
-        return str(yaml.safe_dump(value, sort_keys=False, default_flow_style=None, width=110))
+        dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+        return str(yaml.dump(value, Dumper=dumper, sort_keys=False, default_flow_style=None, width=110))
 
     head = {**cluster_role(name, ()), "rules": None}
     text = dumped(head).replace("rules: null", "rules:")

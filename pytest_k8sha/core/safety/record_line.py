@@ -30,8 +30,6 @@ def _number(text: str) -> int | float:
 
 _FIELD_TYPES = {"seq": int, "time": str, "kind": str, "data": dict, "prev": str, "hash": str}
 _DECODER = json.JSONDecoder(parse_int=_number)
-_SHAPES, _LARGE_NUMBER = bytes.maketrans(b"123456789,[-", b"000000000:::"), b":" + b"0" * 16
-"""With each digit as 0, and a colon for whatever can stand before a number: one of 16 digits or more."""
 _ENCODER = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, sort_keys=True, separators=(",", ":"), check_circular=False
 )
@@ -55,28 +53,15 @@ def _tail(line: Line) -> bytes:
     return f'"kind":"{line["kind"]}","prev":"{line["prev"]}","seq":{line["seq"]},"time":"{line["time"]}"}}'.encode()
 
 
-def _decode(raw: bytes) -> Any:
-    """pydantic's parser is three times as fast as that of `json`, but has no hook for large whole numbers."""
-    import pydantic_core
-
-    if _LARGE_NUMBER not in raw.translate(_SHAPES):
-        try:
-            return pydantic_core.from_json(raw)
-        except ValueError:
-            pass  # `json` reads more, such as half a surrogate pair
-    line = _DECODER.decode(raw.decode("utf-8", "surrogatepass").removeprefix("\ufeff"))
-    return None if limits.nested_too_deeply(line) else line
-
-
 def parse(raw: bytes) -> Line | None:
     """The line in ``raw``; None for anything else."""
     try:
-        line = _decode(raw)
+        line = _DECODER.decode(raw.decode("utf-8", "surrogatepass").removeprefix("\ufeff"))
     except (ValueError, RecursionError):
         return None
     if not isinstance(line, dict) or {key: type(value) for key, value in line.items()} != _FIELD_TYPES:
         return None
-    return cast("Line", line)
+    return None if limits.nested_too_deeply(line) else cast("Line", line)
 
 
 def damage(raw: bytes, line: Line) -> str:

@@ -20,6 +20,7 @@ from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
+from pytest_k8sha.disaster_recovery.multicluster.table import VERBS
 from pytest_k8sha.faults.probes import tls_handshake
 from pytest_k8sha.faults.probes.control_plane import age, parse_health
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
@@ -59,9 +60,6 @@ LEADERLESS = 30.0
 
 KUBELET_SKEW = 3
 """Minor versions that a kubelet may be behind its API server (https://kubernetes.io/releases/version-skew-policy/)."""
-
-VERBS = ("get", "list", "create", "update", "delete")
-"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""
 
 
 @dataclass

@@ -6,18 +6,17 @@ import logging
 import re
 import tomllib
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from functools import cache
+from dataclasses import dataclass, field
+from functools import cache, partial
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Literal
-
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
+from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple, get_type_hints
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports.fields import INVALID, one_of, reader
 from pytest_k8sha.reports.problems.model import Consequence
 from pytest_k8sha.rules.catalogue import Cause as Declared
 from pytest_k8sha.rules.catalogue import spec_of
@@ -37,42 +36,41 @@ _NAME = re.compile(rf"(?![0-9a-f]{{8}}$|[a-z]{{3}}-[a-z]{{3}}-\d{{3}}$|{FALLBACK
 """Commands take the name of a cause, the id of a problem and the id of a check in the same argument."""
 
 
-def _consequence(value: object) -> Consequence:
-    names = {consequence.name.lower(): consequence for consequence in Consequence}
-    if isinstance(value, Consequence):
-        return value
-    if not isinstance(value, str) or value not in names:
-        raise ValueError(f"{value!r} is not one of {', '.join(names)}")
-    return names[value]
+def _matching(pattern: str, expected: str, value: object) -> str:
+    if not isinstance(value, str) or not re.search(pattern, value):
+        raise ValueError(f"{value!r} is not {expected}")
+    return value
 
 
-_Title = Annotated[str, Field(pattern=r"\{object\}")]
+_Title = Annotated[str, partial(_matching, r"\{object\}", "a text with {object}")]
+_Row = Annotated[str, partial(_matching, r"^\S+( \S.*)?\Z", "a check id with an optional cause code")]
 
 
-class Cause(BaseModel):
+class Cause(NamedTuple):
     """A cause with all its checks. docs/writing-checks.md describes the keys."""
 
-    model_config = ConfigDict(extra="forbid", frozen=True)
-
     name: str
-    consequence: Annotated[Consequence, BeforeValidator(_consequence)]
+    consequence: Annotated[Consequence, partial(one_of, {kind.name.lower(): kind for kind in Consequence})]
     title: _Title
-    checks: tuple[Annotated[str, Field(pattern=r"^\S+( \S.*)?$")], ...] = ()
+    checks: tuple[_Row, ...] = ()
     object: Literal["subject", "namespace", "binding", "cluster"] = "subject"
     remedy: str = ""
     parts: bool = False
     cluster_wide: bool = False
     absorbs: tuple[str, ...] = ()
-    only_if: dict[str, str] = {}
-    title_with: dict[str, _Title] = {}
+    only_if: dict[str, str] = {}  # noqa: RUF012
+    title_with: dict[str, _Title] = {}  # noqa: RUF012
     only_if_marked: tuple[str, ...] = ()
-    only_if_code: dict[str, tuple[str, ...]] = {}
-    variants: dict[Literal["broken", "hygiene"], tuple[str, ...]] = {}
+    only_if_code: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    variants: dict[Literal["broken", "hygiene"], tuple[str, ...]] = {}  # noqa: RUF012
     never_minor: bool = False
     refused: bool = False
-    stops: dict[str, str] = {}
-    purpose: Purpose | None = None
+    stops: dict[str, str] = {}  # noqa: RUF012
+    purpose: Annotated[Purpose | None, partial(one_of, {str(kind): kind for kind in Purpose})] = None
 
+
+_READERS = {key: reader(hint) for key, hint in get_type_hints(Cause, include_extras=True).items()}
+_REQUIRED = ("consequence", "title")
 
 FAILED_TEST = Cause(
     name=f"{FALLBACK_PREFIX}test",
@@ -115,7 +113,8 @@ class CauseTable:
             if cause.title:
                 if "title" in tables.get(cause.name, {}):
                     errors.append(f"{row}: another check declares {cause.name}; give only its name")
-                tables[cause.name] = {"checks": [], **tables.get(cause.name, {}), **replace(cause, code="").as_dict()}
+                tables[cause.name] = {"checks": [], **tables.get(cause.name, {}), **cause.as_dict()}
+                tables[cause.name].pop("code", None)
             if cause.name not in tables and cause.name not in self.causes:
                 errors.append(f"{row}: there is no cause {cause.name}; give it a consequence and a title")
             elif cause.name in tables and row not in tables[cause.name]["checks"]:
@@ -176,10 +175,16 @@ def _validate(tables: Mapping[str, Any], earlier_errors: Sequence[str]) -> tuple
                 f"{name}: a name has only lower-case letters, digits and hyphens, does not start with "
                 f"{FALLBACK_PREFIX}, and does not look like the id of a check or a problem"
             )
-        try:
-            causes[name] = Cause.model_validate({**table, "name": name} if isinstance(table, dict) else table)
-        except ValidationError as error:
-            errors += [f"{'.'.join(map(str, (name, *item['loc'])))}: {item['msg']}" for item in error.errors()]
+        given, values = {**table, "name": name} if isinstance(table, dict) else {"name": name}, {}
+        errors += [f"{name}.{key}: is required" for key in _REQUIRED if key not in given]
+        errors += [f"{name}.{key}: is not one of {', '.join(_READERS)}" for key in given if key not in _READERS]
+        for key in filter(_READERS.__contains__, given):
+            try:
+                values[key] = _READERS[key](given[key])
+            except INVALID as error:
+                errors.append(f"{name}.{key}: {error}")
+        if all(key in values for key in _REQUIRED):
+            causes[name] = Cause(**values)
     return causes, errors
 
 

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from pydantic import TypeAdapter
-
-from pytest_k8sha.reports.fields import Count, RecordedVerdict, Words  # noqa: TC001 - pydantic reads the annotations
+from pytest_k8sha.reports.fields import Count, RecordedVerdict, Words, read
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
@@ -48,17 +45,12 @@ class ChangeRow:
 
 
 def effects(result: Result) -> list[EffectRow]:
-    return [_adapter(EffectRow).validate_python(row) for row in result.tables.get(EFFECTS, ())]
+    return [read(EffectRow, row) for row in result.tables.get(EFFECTS, ())]
 
 
 def scenarios(result: Result) -> list[ScenarioRow]:
-    return [_adapter(ScenarioRow).validate_python(row) for row in result.tables.get(SCENARIOS, ())]
+    return [read(ScenarioRow, row) for row in result.tables.get(SCENARIOS, ())]
 
 
 def changes(result: Result) -> list[ChangeRow]:
-    return [_adapter(ChangeRow).validate_python(row) for row in result.tables.get(CHANGES, ())]
-
-
-@cache
-def _adapter(row: type) -> TypeAdapter[Any]:
-    return TypeAdapter(row)
+    return [read(ChangeRow, row) for row in result.tables.get(CHANGES, ())]

@@ -57,8 +57,8 @@ def test_a_timeline_is_built_from_its_fields():
     values = ["web", "http://web", 20.0, 1.0, "", 9.0, 180, {"ok": 177}, {}, "", (fault,), (window,), 1, {}, (demand,)]
     values += [0.5, (0.01,), (0.02,), (3,), (0,), "web.samples", "abc"]
     timeline = module.Timeline(*values)
-    assert [getattr(timeline, name) for name in module.Timeline.model_fields] == values
-    names = [name.replace("objective", "demands") for name in module.Timeline.model_fields]
+    assert list(vars(timeline).values()) == values
+    names = [name.replace("objective", "demands") for name in vars(timeline)]
     assert module.Timeline(**dict(zip(names, values, strict=True))) == timeline
     assert (fault.end, window.lasted, demand.value) == (2.0, (0.9, 1.1), (0.9, 1.1))
 

@@ -1,0 +1,86 @@
+"""The commands that only look something up import no checks and no large library, and their index is current."""
+
+from __future__ import annotations
+
+import io
+import json
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from rich.box import SIMPLE_HEAD
+from rich.console import Console
+from rich.table import Table
+
+from pytest_k8sha.cli import catalog
+from pytest_k8sha.cli.app import app
+from pytest_k8sha.core import processes
+from pytest_k8sha.reports import screen
+from pytest_k8sha.rules.lint import reference
+from tests import example_system
+
+RECORD = str(next((Path(__file__).parents[1] / "compat" / "stored").rglob("record.jsonl")))
+LARGE = ("pydantic", "pydantic_core", "rich", "pytest", "urllib3", "kubernetes", "pytest_k8sha.suites")
+PROGRAM = """
+import sys
+from pytest_k8sha.cli.app import app
+app.main(sys.argv[1:], standalone_mode=False)
+print("\\n", *sys.modules)
+"""
+
+
+def imported(program: str, *arguments: str) -> set[str]:
+    done = processes.run([sys.executable, "-c", program, *arguments], timeout=120)
+    return set(done.stdout.splitlines()[-1].split())
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [["catalog"], ["explain", "AVL-PDB-001"], ["explain", "single-replica"], ["findings", RECORD], ["rbac", "--json"]],
+    ids=lambda arguments: arguments[0],
+)
+def test_a_command_imports_no_check_and_no_large_library(arguments: list[str]) -> None:
+    assert not imported(PROGRAM, *arguments) & {*LARGE, "yaml", "jinja2"}
+
+
+def test_the_page_and_the_summary_need_no_client_and_no_pydantic() -> None:
+    program = (
+        "import sys, pathlib; from pytest_k8sha.reports import load, html, terminal; "
+        "model = load([pathlib.Path(sys.argv[1])]); html.render(model); terminal.Overview(model).lines(); "
+        "print(*sys.modules)"
+    )
+    assert not imported(program, RECORD) & {*LARGE}
+
+
+def test_the_index_of_the_catalog_is_current() -> None:
+    """`ci/docs` generates it."""
+    catalogue = catalog.read()
+    current = {"places": catalogue.places, "mutants": catalogue.mutants, "lint_rules": reference.descriptions()}
+    assert catalog.index() == current
+    assert json.loads(CliRunner().invoke(app, ["catalog", "--json"]).stdout) == json.loads(
+        json.dumps(catalog.described(catalogue))
+    )
+
+
+def test_the_checks_of_a_third_party_system_are_listed_and_explained(tmp_path: Path) -> None:
+    with example_system.installed(tmp_path):
+        rows = json.loads(CliRunner().invoke(app, ["catalog", "--json"]).stdout)
+        check = next(row for row in rows if example_system.MUTANT_NAME in row["mutants"])
+        explained = json.loads(CliRunner().invoke(app, ["explain", check["id"], "--json"]).stdout)
+    assert [entry["title"] for entry in explained["checks"]] == [check["title"]]
+
+
+@pytest.mark.parametrize("width", [41, 60, 61, 200])
+def test_a_table_has_the_layout_of_the_tables_of_rich(width: int) -> None:
+    columns = ["id", "promise", "requires", "n"]
+    rows = [["a", "Every workload keeps an earlier revision " * 2 + "too", "kind:" + "x" * 45 + " metrics", "1"]]
+    rows += [["東京", "two\nlines", "", "10"]]
+    table, text = Table(*columns, box=SIMPLE_HEAD, pad_edge=False), io.StringIO()
+    for column in table.columns:
+        column.overflow = "fold"
+    for row in rows:
+        table.add_row(*row)
+    Console(file=text, width=width, color_system=None).print(table)
+    heading, body = screen.table(columns, rows, width)
+    assert [*heading, *body] == text.getvalue().splitlines()
