@@ -78,14 +78,13 @@ class _EarlierModules:
         if current != name and (spec := _find(current)):
             is_package = spec.submodule_search_locations is not None or name in _PARENTS
             return self._spec(fullname, current, is_package=is_package)
-        if name in _PARENTS and not (path and _has_source(fullname, path)):
+        source = _source(fullname, path) if path else None
+        if name in _PARENTS and not source:
             return self._spec(fullname, "", is_package=True)
-        if (
-            name.startswith("systems.")
-            and path
-            and not _has_source(fullname, path)
-            and _systems().is_removed_module(name)
-        ):
+        if source:
+            # Otherwise pytest would compile the whole package again, to rewrite assertions that it does not have.
+            return source
+        if name.startswith("systems.") and path and _systems().is_removed_module(name):
             return self._spec(fullname, "", is_package=False)
         return None
 
@@ -113,9 +112,9 @@ class _EarlierModules:
         return compile(source, fullname, "exec")
 
 
-def _has_source(fullname: str, path: Sequence[str]) -> bool:
+def _source(fullname: str, path: Sequence[str]) -> ModuleSpec | None:
     spec = PathFinder.find_spec(fullname, path)
-    return bool(spec and spec.origin)
+    return spec if spec and spec.origin else None
 
 
 def _attribute(earlier: ModuleType, current: ModuleType, name: str) -> object:

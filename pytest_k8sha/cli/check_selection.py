@@ -21,6 +21,13 @@ class Selection:
     """Node ids with absolute paths."""
 
     @property
+    def built_in(self) -> bool:
+        """Whether the run has no check of a user or of a third-party system."""
+        from pytest_k8sha.core.registry import has_third_party_systems
+
+        return self.bundled and not has_third_party_systems()
+
+    @property
     def root(self) -> Path:
         return bundled("suites").parent if self.bundled else Path.cwd()
 
@@ -62,17 +69,19 @@ def select(
         raise EnvironmentFailure("this installation has no bundled suites", remedy=remedy)
     skip = list(skip)
     if skip:  # only then, because this imports the user's test files
-        selection.skipped = _nodes(skip, selection.paths)
+        selection.skipped = _nodes(skip, selection)
     if ids:
-        selection.paths = _nodes(ids, selection.paths)
+        selection.paths = _nodes(ids, selection)
     return selection
 
 
-def _nodes(ids: Iterable[str], paths: Iterable[str]) -> list[str]:
+def _nodes(ids: Iterable[str], selection: Selection) -> list[str]:
     """Returns the node ids of the checks and groups. Raises `UsageError` for an id that is in none of the paths."""
     from pytest_k8sha.rules.catalogue import Catalogue
+    from pytest_k8sha.rules.system_checks import built_in_nodes
 
-    nodes = Catalogue.of(Path(path.partition("::")[0]) for path in paths).nodes
+    paths = [Path(path.partition("::")[0]) for path in selection.paths]
+    nodes = built_in_nodes(paths) if selection.built_in else Catalogue.of(paths).nodes
     groups = {check: [name for name in nodes if name.rpartition("-")[0] == check] for check in ids}
     ids = [name for check, group in groups.items() for name in group or [check]]
     for check in ids:

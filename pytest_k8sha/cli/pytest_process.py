@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import sys
 import tempfile
+import threading
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -121,10 +123,27 @@ def command_line(folder: Path, chosen: Selection) -> list[str]:
         "pytest",
         *([] if installed else ["-p", "pytest_k8sha.plugin"]),
         *config_args,
+        *(["--assert=plain"] if chosen.built_in else []),  # they report findings, and rewriting slows every import
         *root,
         *[f"--deselect={os.path.relpath(node, chosen.root)}[" for node in chosen.skipped],  # pytest compares prefixes
         *chosen.paths,
     ]
+
+
+def can_fork(chosen: Selection) -> bool:
+    """Whether pytest can run in a fork of this process, which saves importing the same modules again. The libraries of
+    macOS do not support that, and pytest cannot rewrite the assertions of a module that is already imported."""
+    return sys.platform == "linux" and "pytest" not in sys.modules and chosen.built_in and threading.active_count() == 1
+
+
+def run_pytest(argv: Sequence[str]) -> int:
+    """Does in this process what a `command_line` does in a new one, and returns the exit code."""
+    import pytest
+
+    sys.argv = [str(Path(pytest.__file__).with_name("__main__.py")), *argv[3:]]
+    if not sys.flags.safe_path:
+        sys.path[0] = str(Path.cwd())
+    return pytest.main(sys.argv[1:])
 
 
 def environment() -> dict[str, str]:

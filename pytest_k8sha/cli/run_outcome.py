@@ -70,7 +70,7 @@ class Outcome:
 
     @cached_property
     def page(self) -> Path:
-        """The report. The run has written it unless it was killed, but without applying exceptions."""
+        """The report, which is written unless pytest has done so and there are no exceptions to apply."""
         from pytest_k8sha.reports import make
 
         page = self.record.parent / "index.html"

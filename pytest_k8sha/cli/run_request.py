@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,6 +12,7 @@ from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
 from pytest_k8sha.cli.pytest_process import (
     RECORD,
+    can_fork,
     check_state,
     check_workers,
     command_line,
@@ -18,6 +20,7 @@ from pytest_k8sha.cli.pytest_process import (
     environment,
     exit_code,
     prepare_output,
+    run_pytest,
 )
 from pytest_k8sha.cli.run_outcome import Outcome, last_whole
 
@@ -53,7 +56,7 @@ class RunRequest:
     def execute(self, selection: Selection, pytest_args: Sequence[str] = ()) -> tuple[int, Outcome | None]:
         """Returns the exit code, and the outcome if the run wrote a record."""
         from pytest_k8sha.clusters.providers.registry import Registry
-        from pytest_k8sha.core import processes, temporary
+        from pytest_k8sha.core import processes, signals, temporary
         from pytest_k8sha.core.safety.hash_chain import files
         from pytest_k8sha.reports import load
 
@@ -81,7 +84,7 @@ class RunRequest:
             *[f"--k8sha-team-label={key}" for key in self.team_label],
             *([f"--k8sha-impact={self.impact}"] if self.impact else []),
             f"--k8sha-out={folder}",
-            *["-p", "no:k8sha-todo-list"],
+            *["-p", "no:k8sha-todo-list", "-p", "no:k8sha-report"],
             *[f"--k8sha-compare={file}" for file in earlier],
             *(["--k8sha-keep=always"] if self.keep else []),
             *(["-n", workers] if workers is not None else []),
@@ -92,10 +95,14 @@ class RunRequest:
         record = folder / RECORD
         with temporary.folder() as scratch:  # pytest keeps the tmp_path of a user's tests where the user expects it
             env = environment() | ({"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {})
-            code, interrupted = processes.interactive(argv, env=env, stdout_to_stderr=self.as_json)
+            fork = partial(run_pytest, argv) if can_fork(selection) else None
+            code, interrupted = processes.interactive(argv, env=env, stdout_to_stderr=self.as_json, fork=fork)
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
-        model = load([record]) if record.exists() and code != 4 else None
-        outcome = Outcome(record, model, self.fail_on, earlier, accepted) if model else None
+        with signals.Interruption(quiet=True) as interruption:
+            interruption.hold()  # an interrupted run gets its report too
+            model = load([record]) if record.exists() and code != 4 else None
+            outcome = Outcome(record, model, self.fail_on, earlier, accepted) if model else None
+            page = outcome and outcome.page
         status = exit_code(code, model, interrupted=interrupted)
         finished = status in {0, 1, NOTHING_EVALUATED, INTERRUPTED}
         if quiet and not finished and code != 4 and not (model and model.missing):
@@ -115,7 +122,7 @@ class RunRequest:
             from pytest_k8sha.reports import as_json as data
 
             report = data(outcome.model, outcome.before, outcome.exceptions)
-            console.dump({"exit_code": final_code, "record": str(record), "page": str(outcome.page), **report})
+            console.dump({"exit_code": final_code, "record": str(record), "page": str(page), **report})
         else:
             kept = "the clusters are kept: `k8sha status` lists them, `k8sha down NAME` deletes one"
             arguments = recorded_run.arguments([record], self.exceptions)

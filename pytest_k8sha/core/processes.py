@@ -16,6 +16,7 @@ from typing import Any
 
 from pytest_k8sha.core import clock, commands, signals
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
+from pytest_k8sha.core.fork import Fork
 
 _PR_SET_PDEATHSIG = 1
 _CLONE_NEWUTS, _CLONE_NEWUSER = 0x04000000, 0x10000000
@@ -159,12 +160,13 @@ class Watchdog:
                 cwd="/",
                 start_new_session=True,
             )
+        self.pipe = self._shell.stdin if self._shell else None
 
     def watch(self, pid: int) -> None:
         program = ProcessId.of(pid) or ProcessId(pid, 0.0)
-        if self._shell and self._shell.stdin:
+        if self.pipe:
             with contextlib.suppress(OSError):
-                self._shell.stdin.write(f"{program.pid} {program.created!r}\n".encode())
+                self.pipe.write(f"{program.pid} {program.created!r}\n".encode())
 
     def close(self) -> None:
         if self._shell:
@@ -369,26 +371,27 @@ def interactive(
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
     stdout_to_stderr: bool = False,
+    fork: Callable[[], int] | None = None,
 ) -> tuple[int, bool]:
     """Runs a program on this process's own terminal; returns its exit code and whether this process was interrupted.
 
     A Ctrl-C reaches the program as well, and SIGTERM and SIGHUP are passed on; this waits for its end, so that its
     teardown is not cut short. A SIGINT that no terminal sent may have reached this process alone, as from a CI server:
     the program gets a SIGTERM `LATE` seconds after it, which does nothing to one that is ending already.
-    With ``stdout_to_stderr`` the program's standard output goes to ours for errors.
+    With ``stdout_to_stderr`` the program's standard output goes to ours for errors. ``fork`` replaces the program:
+    a fork of this process calls it, and exits with its result.
     """
+    stdout = sys.stderr.fileno() if stdout_to_stderr else None
     with contextlib.closing(Watchdog()) as watchdog:
-        popen = subprocess.Popen(
-            [str(argument) for argument in argv],
-            env=dict(env) if env is not None else None,
-            cwd=cwd,
-            stdout=sys.stderr.fileno() if stdout_to_stderr else None,
-        )
-        watchdog.watch(popen.pid)
-        return _forward_signals(popen)
+        if fork:
+            child: Fork | subprocess.Popen[bytes] = Fork(fork, env=env, cwd=cwd, stdout=stdout, close=watchdog.pipe)
+        else:
+            child = subprocess.Popen([str(argument) for argument in argv], env=env, cwd=cwd, stdout=stdout)
+        watchdog.watch(child.pid)
+        return _forward_signals(child)
 
 
-def _forward_signals(popen: subprocess.Popen[bytes]) -> tuple[int, bool]:
+def _forward_signals(popen: Fork | subprocess.Popen[bytes]) -> tuple[int, bool]:
     interrupted = False
 
     def forward(number: int, _: object) -> None:

@@ -8,9 +8,12 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 from types import FunctionType
-from typing import Any, Generic, Literal, Protocol, TypeVar, get_args, get_origin
+from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar, get_args, get_origin
 
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+
+if TYPE_CHECKING:
+    from importlib.metadata import EntryPoint
 
 ENTRY_POINT = "k8sha.systems"
 BUILT_IN = "pytest_k8sha.systems."
@@ -121,15 +124,25 @@ class System:
 
 
 @cache
+def _entry_points() -> Sequence[EntryPoint]:
+    from importlib.metadata import entry_points
+
+    return tuple(entry_points(group=ENTRY_POINT))
+
+
+def has_third_party_systems() -> bool:
+    """Whether a package other than pytest-k8sha provides systems. Imports no system."""
+    return any(point.module != BUILT_IN.rstrip(".") for point in _entry_points())
+
+
+@cache
 def systems() -> tuple[System, ...]:
     """All installed systems, sorted by package. An entry point names one `System`, or a sequence of them.
 
     Raises `EnvironmentFailure` if one cannot be loaded: a run without it would silently omit its checks.
     """
-    from importlib.metadata import entry_points
-
     installed: dict[str, System] = {}
-    for point in entry_points(group=ENTRY_POINT):
+    for point in _entry_points():
         try:
             value = point.load()
             for system in [value] if isinstance(value, System) else value:

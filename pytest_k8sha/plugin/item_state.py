@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -61,7 +63,7 @@ class Case:
     @property
     def is_bundled(self) -> bool:
         """Whether this is a check of the suites or of a system."""
-        return self.spec is not None and self.item.path.resolve().is_relative_to(bundled("suites"))
+        return self.spec is not None and _is_in_suites(self.item.path)
 
     def namespaces_on(self, cluster: str) -> list[str]:
         """The namespaces of the test on one cluster."""
@@ -83,6 +85,11 @@ class Case:
             "nodeid": self.item.nodeid,
             **({"causes": spec["causes"]} if spec.get("causes") and not self.is_bundled else {}),
         }
+
+
+@cache
+def _is_in_suites(path: Path) -> bool:
+    return path.resolve().is_relative_to(bundled("suites"))
 
 
 CASE = pytest.StashKey[Case]()

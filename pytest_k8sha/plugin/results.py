@@ -27,6 +27,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.findings import History
     from pytest_k8sha.reports.model import ReportModel
 
+REPORT = "k8sha-report"
+"""``-p no:k8sha-report`` omits the report. `k8sha run` passes it, and writes the report itself."""
+
 
 class Results:
     """Writes each verdict as it arrives. Without an output option the record is in the run's folder, so that a crashed
@@ -175,6 +178,8 @@ class Results:
         if record is None:
             return
         record.close()
+        if self.session.config.pluginmanager.is_blocked(REPORT):
+            return
         out = self.session.options.out
         try:
             from pytest_k8sha import reports

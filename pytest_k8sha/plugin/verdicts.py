@@ -29,6 +29,7 @@ from pytest_k8sha.plugin.failure_text import Body, compose
 from pytest_k8sha.plugin.item_state import Case, Needs, case_of, renew
 from pytest_k8sha.plugin.masking import mask_report, mask_result
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, require_usable
+from pytest_k8sha.rules.check_index import function_of
 from pytest_k8sha.rules.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
 
 if TYPE_CHECKING:
@@ -203,7 +204,7 @@ class Verdicts:
         try:
             if "guests" in getattr(case.item, "fixturenames", ()):
                 return not self.session.guests(self.session.cluster(case.cluster))
-            groups = api_groups(case.spec)
+            groups = api_groups(case.spec, function_of(case.spec.id))
             return bool(groups) and lacks_system(self.session.cluster(case.cluster).capabilities, groups)
         except K8shaError:  # a broken system or cluster must not cost the result, which then stays visible
             return False

@@ -6,22 +6,26 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from functools import cache, partial
 from importlib import import_module
-from inspect import unwrap
+from inspect import Parameter, Signature, signature, unwrap
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from pytest_k8sha.core.model import Impact, Severity
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.catalogue import Catalogue, Cause, CheckSpec, spec_of
+from pytest_k8sha.rules.catalogue import ATTRIBUTE, ID_PATTERN, Catalogue, Cause, CheckSpec, spec_of
 from pytest_k8sha.rules.system_checks import third_party_checks
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
 
 PATH = Path(__file__).with_suffix(".json")
+
+_functions: dict[str, str] = {}
 
 
 def installed_checks() -> Mapping[str, CheckSpec]:
@@ -33,7 +37,14 @@ def installed_checks() -> Mapping[str, CheckSpec]:
 @cache
 def bundled_checks() -> Mapping[str, CheckSpec]:
     """Returns the checks of the suites and of the built-in systems, by id."""
-    return {entry["id"]: _spec(entry) for entry in json.loads(PATH.read_text("utf-8"))}
+    entries = json.loads(PATH.read_text("utf-8"))
+    _functions.update((entry["id"], entry.pop("function", "")) for entry in entries)
+    return {entry["id"]: _spec(entry) for entry in entries}
+
+
+def function_of(check_id: str) -> str:
+    """Returns ``MODULE:NAME`` of a bundled check's function; empty for any other check."""
+    return _functions.get(check_id, "") if check_id in bundled_checks() else ""
 
 
 def _spec(entry: dict[str, Any]) -> CheckSpec:
@@ -45,9 +56,41 @@ def _spec(entry: dict[str, Any]) -> CheckSpec:
     return CheckSpec(**{"why": "", "remedy": "", **fields})
 
 
-def _run_on_manifests(function: str, manifests: object) -> Iterable[Finding]:
+def bundled_test(check_id: str) -> Callable[..., Any]:
+    """Adds a bundled check to the calling test file. Its module is imported only if the check is evaluated."""
+    caller, function = sys._getframe(1), function_of(check_id)  # noqa: SLF001 - documented, despite its name
+    spec, function = (bundled_checks()[check_id], function) if function else _declared_checks()[check_id]
+    test: Any = lambda *args, **fixtures: _load(function)(*args, **fixtures)  # noqa: E731 - it must have one line
+    # pytest shows this as the test's location, and takes the fixtures from the signature.
+    test.__code__ = test.__code__.replace(co_filename=caller.f_code.co_filename, co_firstlineno=caller.f_lineno)
+    test.__signature__ = Signature([Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in spec.fixtures])
+    test.__module__, test.__name__ = caller.f_globals["__name__"], function.partition(":")[2]
+    setattr(test, ATTRIBUTE, spec)
+    return cast("Callable[..., Any]", test)
+
+
+def _load(function: str) -> Any:
     module, _, name = function.partition(":")
-    target = getattr(import_module(module), name)
+    return getattr(import_module(module), name)
+
+
+@cache
+def _declared_checks() -> Mapping[str, tuple[CheckSpec, str]]:
+    """Imports the modules that mention a check id, and returns the checks that they declare, each with its function."""
+    package, specs = Path(__file__).parents[1], dict[str, tuple[CheckSpec, str]]()
+    for path in sorted(package.glob("[!_]*/**/*.py")):
+        if ids := ID_PATTERN.findall(path.read_text("utf-8")):
+            module = ".".join(path.relative_to(package.parent).with_suffix("").parts).removesuffix(".__init__")
+            for name, value in vars(import_module(module)).items():
+                if (spec := spec_of(value)) and spec.id in ids and (spec.id not in specs or value.__module__ == module):
+                    parameters = signature(value).parameters.values()
+                    fixtures = tuple(each.name for each in parameters if each.default is each.empty)
+                    specs[spec.id] = replace(spec, fixtures=fixtures), f"{module}:{name}"
+    return specs
+
+
+def _run_on_manifests(function: str, manifests: object) -> Iterable[Finding]:
+    target = _load(function)
     spec = spec_of(target)
     rule = spec.on_manifests if spec and spec.on_manifests else target
     return cast("Iterable[Finding]", rule(manifests))
@@ -58,8 +101,9 @@ def generate() -> str:
     catalogue, third_party = Catalogue.of([bundled("suites")]), third_party_checks()
     lines = []
     for check_id in sorted(catalogue.checks.keys() - third_party.keys()):
-        spec, function = catalogue.checks[check_id], unwrap(catalogue.functions[check_id])
-        entry = {**spec.as_dict(), "suite": "", "fixtures": spec.fixtures}
+        spec, name = _declared_checks().get(check_id, (catalogue.checks[check_id], ""))
+        function = unwrap(_load(name) if name else catalogue.functions[check_id])
+        entry = {**spec.as_dict(), "suite": "", "fixtures": spec.fixtures, "function": name}
         if spec.on_manifests:  # a lambda can be reached only through its check
             function = function if spec.on_manifests.__name__ == "<lambda>" else spec.on_manifests
             entry["on_manifests"] = f"{function.__module__}:{function.__name__}"

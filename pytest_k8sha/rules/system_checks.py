@@ -6,14 +6,16 @@ of third-party systems, so pytest and every subcommand find them in the same way
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache
+from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.capabilities import Capabilities, alternatives
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.registry import ExtensionPoint, System, systems
+from pytest_k8sha.core.registry import ExtensionPoint, System, has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, CheckSpec, include, spec_of
 
@@ -24,13 +26,21 @@ CHECKS: ExtensionPoint[CheckFunction] = ExtensionPoint("Check")
 INDEX_FILE = "test_systems.py"
 """The file of each suite that holds the third-party checks."""
 
+_TEST = re.compile(rf"^(test_\w+) = .*({ID_PATTERN.pattern})", re.MULTILINE)
+
 SYSTEM_ABSENT = "system-absent"
 """The ``cause`` of a result that was not evaluated because its system is not on the cluster."""
 
 
 def built_in_ids() -> set[str]:
-    """Returns the ids of the built-in checks. It reads the index files as text, which is faster than importing them."""
-    return {id_ for path in bundled("suites").rglob("test_*.py") for id_ in ID_PATTERN.findall(path.read_text())}
+    """Returns the ids of the built-in checks."""
+    return set(built_in_nodes([bundled("suites")]))
+
+
+def built_in_nodes(folders: Iterable[Path]) -> dict[str, str]:
+    """Returns the node id of each check in bundled suites. It reads them as text, which is faster than an import."""
+    paths = (path for folder in folders for path in sorted(folder.rglob("test_*.py")))
+    return {id_: f"{path}::{name}" for path in paths for name, id_ in _TEST.findall(path.read_text("utf-8"))}
 
 
 def checks_by_id() -> Mapping[str, tuple[System, CheckFunction]]:
@@ -70,19 +80,23 @@ def _checks_by_id(installed: tuple[System, ...]) -> Mapping[str, tuple[System, C
 
 def third_party_checks() -> dict[str, CheckFunction]:
     """Returns the checks of the installed systems that are not built in, by id. Raises like `checks_by_id`."""
-    if all(system.built_in for system in systems()):
-        return {}  # the usual case, which imports no checks
+    if not has_third_party_systems():
+        return {}  # the usual case, which imports no system
     return {check_id: function for check_id, (system, function) in checks_by_id().items() if not system.built_in}
 
 
-def api_groups(spec: CheckSpec) -> set[str]:
+def api_groups(spec: CheckSpec, function: str = "") -> set[str]:
     """Returns the API groups that show whether the system of a check is on a cluster: those of the kinds that the check
-    requires, or else those that its system reads. Empty for a check of the core that requires no kind."""
+    requires, or else those that its system reads. Empty for a check of the core that requires no kind. With
+    ``function``, the ``MODULE:NAME`` of a bundled check, no checks are imported."""
     if groups := {group for need in spec.requires for group in alternatives(need)}:
         return groups
     if required := {need.partition(".")[2] for need in spec.requires if need.startswith("kind:")}:
         return required
-    system, _ = checks_by_id().get(spec.id, (None, None))
+    if function:
+        system = next((system for system in systems() if function.startswith(f"{system.package}.")), None)
+    else:
+        system, _ = checks_by_id().get(spec.id, (None, None))
     return {rule.api_group for rule in system.reads} if system else set()
 
 

@@ -54,12 +54,13 @@ def inventory(cluster: Cluster, namespaces: list[str], _waited_for: dict[str, in
     """
     from pytest_k8sha.core.errors import NotEvaluated
     from pytest_k8sha.rules.workloads.inventory import current
-    from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES, NO_WORKLOAD
 
     objects = current(cluster, namespaces, _waited_for)
     if not any(
         (objects.workloads, objects.pods, objects.services, objects.budgets, objects.autoscalers, objects.ingresses)
     ):
+        from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES, NO_WORKLOAD
+
         raise NotEvaluated(NO_WORKLOAD, remedy=NAME_NAMESPACES)
     return objects
 

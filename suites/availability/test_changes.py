@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability import rehearsed_changes
+from pytest_k8sha.rules.check_index import bundled_test
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -18,6 +17,8 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="module")
 def rehearsal(cluster: Cluster, whatif: WhatIf, _copy_binaries: None) -> Rehearsal:
+    from pytest_k8sha.suites.availability import rehearsed_changes
+
     return rehearsed_changes.rehearse(cluster, whatif)
 
 
@@ -26,9 +27,9 @@ def namespace_teams(_k8sha: Session, cluster: Cluster) -> dict[str, str]:
     return dict(_k8sha.readiness(cluster.name).teams.get("namespaces", {}))
 
 
-test_the_change_is_accepted = include(rehearsed_changes.judge_acceptance)  # AVL-CHG-001
-test_services_keep_their_endpoints = include(rehearsed_changes.judge_endpoints)  # AVL-CHG-002
-test_nothing_important_is_deleted = include(rehearsed_changes.judge_deletions)  # AVL-CHG-003
-test_pods_run_after_the_change = include(rehearsed_changes.judge_rollouts)  # AVL-CHG-004
-test_connections_stay_as_they_are = include(rehearsed_changes.judge_connections)  # AVL-CHG-005
-test_losses_and_drains_get_no_worse = include(rehearsed_changes.judge_resilience)  # AVL-CHG-006
+test_the_change_is_accepted = bundled_test("AVL-CHG-001")
+test_services_keep_their_endpoints = bundled_test("AVL-CHG-002")
+test_nothing_important_is_deleted = bundled_test("AVL-CHG-003")
+test_pods_run_after_the_change = bundled_test("AVL-CHG-004")
+test_connections_stay_as_they_are = bundled_test("AVL-CHG-005")
+test_losses_and_drains_get_no_worse = bundled_test("AVL-CHG-006")

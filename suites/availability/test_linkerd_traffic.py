@@ -1,6 +1,5 @@
 """The routes of Linkerd."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.linkerd import checks
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_linkerd_routes_have_backends = include(checks.check_traffic)  # AVL-LKD-001
+test_linkerd_routes_have_backends = bundled_test("AVL-LKD-001")

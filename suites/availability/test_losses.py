@@ -1,15 +1,18 @@
 """The API under load while members of the control plane fail, one at a time and then beyond the quorum."""
 
+from __future__ import annotations
+
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import Cluster, Judge
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability import control_plane_loss
-from pytest_k8sha.suites.availability.loss_measurement import LossMeasurement
+from pytest_k8sha.rules.check_index import bundled_test
+
+if TYPE_CHECKING:
+    from pytest_k8sha import Cluster, Judge
+    from pytest_k8sha.suites.availability.loss_measurement import LossMeasurement
 
 
 @pytest.fixture
@@ -22,11 +25,13 @@ def bench(
     tmp_path: Path,
 ) -> LossMeasurement:
     """The probes and time limits that measure the loss of a member."""
+    from pytest_k8sha.suites.availability.loss_measurement import LossMeasurement
+
     return LossMeasurement(cluster, judge, namespace, goals, availability, tmp_path)
 
 
-test_api_servers_are_lost = include(control_plane_loss.api_servers)  # AVL-API-004
-test_members_of_etcd_are_lost = include(control_plane_loss.store_members)  # AVL-ETC-004
-test_etcd_elects_in_a_slow_network = include(control_plane_loss.election)  # AVL-ETC-005
-test_a_member_of_etcd_is_cut_off = include(control_plane_loss.cut_off)  # AVL-ETC-006
-test_the_quorum_is_lost_and_returns = include(control_plane_loss.check_quorum_loss)  # AVL-ETC-007
+test_api_servers_are_lost = bundled_test("AVL-API-004")
+test_members_of_etcd_are_lost = bundled_test("AVL-ETC-004")
+test_etcd_elects_in_a_slow_network = bundled_test("AVL-ETC-005")
+test_a_member_of_etcd_is_cut_off = bundled_test("AVL-ETC-006")
+test_the_quorum_is_lost_and_returns = bundled_test("AVL-ETC-007")

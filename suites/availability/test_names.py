@@ -1,8 +1,7 @@
 """The cluster DNS: the placement of its pods, and whether queries succeed when a pod or a node is lost."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability import cluster_dns
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_names_are_served_on_two_nodes = include(cluster_dns.judge_places)  # AVL-DNS-001
-test_names_are_found_without_one_pod = include(cluster_dns.check_pod_loss)  # AVL-DNS-002
-test_names_are_found_without_one_node = include(cluster_dns.check_node_loss)  # AVL-DNS-003
+test_names_are_served_on_two_nodes = bundled_test("AVL-DNS-001")
+test_names_are_found_without_one_pod = bundled_test("AVL-DNS-002")
+test_names_are_found_without_one_node = bundled_test("AVL-DNS-003")

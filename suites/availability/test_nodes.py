@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.rules.workloads.model import Inventory  # noqa: TC001 - pytest shows it
-from pytest_k8sha.suites.availability import draining, node_loss, power_loss
+from pytest_k8sha.rules.check_index import bundled_test
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Judge
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
     from pytest_k8sha.suites.availability.draining import DrainResult
     from pytest_k8sha.suites.availability.node_loss import NodeLossResult
@@ -24,6 +23,8 @@ def drained(
     cluster: Cluster, look_again: Callable[[Cluster], Inventory], demands: Mapping[str, TrialThreshold]
 ) -> DrainResult:
     """Drains one node under traffic, then uncordons it."""
+    from pytest_k8sha.suites.availability import draining
+
     return draining.drain(cluster, look_again(cluster), demands["drain"])
 
 
@@ -32,12 +33,16 @@ def without_kubelet(
     cluster: Cluster, look_again: Callable[[Cluster], Inventory], demands: Mapping[str, TrialThreshold]
 ) -> NodeLossResult:
     """Stops the kubelet of one node, then powers the node off, and restores both."""
+    from pytest_k8sha.suites.availability import node_loss
+
     return node_loss.kubelet(cluster, look_again(cluster), demands["kubelet"])
 
 
 @pytest.fixture(scope="module")
 def keeper(cluster: Cluster, look_again: Callable[[Cluster], Inventory]) -> str:
     """A worker that runs StatefulSet pods. If there is none, no node is stopped for the pod identity check."""
+    from pytest_k8sha.suites.availability import node_loss
+
     return node_loss.node_with_stateful_pods(look_again(cluster))
 
 
@@ -50,9 +55,9 @@ def excluded(cluster: Cluster, broken_workloads: BrokenWorkloads, judge: Judge) 
 _with_excluded = pytest.mark.usefixtures("excluded")
 _with_stateful_node = pytest.mark.usefixtures("keeper", "excluded")  # finds the node before the fault is injected
 
-test_a_cordon_holds = include(draining.check_cordon)  # AVL-NOD-002
-test_a_drain_ends = _with_excluded(include(draining.check_drain))  # AVL-NOD-003
-test_evictions_lose_no_request = _with_excluded(include(draining.check_evictions))  # AVL-SRV-002
-test_a_kubelet_is_not_missed = _with_excluded(include(node_loss.check_kubelet_loss))  # AVL-SRV-004
-test_a_name_is_one_pod = _with_stateful_node(include(node_loss.check_pod_identity))  # AVL-STS-002
-test_a_lost_zone_is_survived = include(power_loss.check_zone_outage)  # AVL-NOD-004
+test_a_cordon_holds = bundled_test("AVL-NOD-002")
+test_a_drain_ends = _with_excluded(bundled_test("AVL-NOD-003"))
+test_evictions_lose_no_request = _with_excluded(bundled_test("AVL-SRV-002"))
+test_a_kubelet_is_not_missed = _with_excluded(bundled_test("AVL-SRV-004"))
+test_a_name_is_one_pod = _with_stateful_node(bundled_test("AVL-STS-002"))
+test_a_lost_zone_is_survived = bundled_test("AVL-NOD-004")

@@ -1,8 +1,6 @@
 """The copies and monitors of storage systems are spread over nodes and zones."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.longhorn import placement
-from pytest_k8sha.systems.rook import checks as rook
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_ceph_has_enough_failure_domains = include(rook.check_failure_domains)  # AVL-STO-007
-test_longhorn_replicas_are_spread = include(placement.check_placement)  # AVL-STO-008
+test_ceph_has_enough_failure_domains = bundled_test("AVL-STO-007")
+test_longhorn_replicas_are_spread = bundled_test("AVL-STO-008")

@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability import upgrade_readiness
+from pytest_k8sha.rules.check_index import bundled_test
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
@@ -23,10 +22,12 @@ def snapshots() -> dict[str, ClusterSnapshot]:
 
 @pytest.fixture
 def upgrade(cluster: Cluster, whatif: WhatIf, namespaces: list[str], snapshots: dict[str, ClusterSnapshot]) -> Upgrade:
+    from pytest_k8sha.suites.availability import upgrade_readiness
+
     return upgrade_readiness.planned(cluster, whatif, namespaces, snapshots)
 
 
-test_no_removed_api_is_in_use = include(upgrade_readiness.judge_apis)  # AVL-UPG-001
-test_no_removed_volume_type_is_in_use = include(upgrade_readiness.judge_volumes)  # AVL-UPG-002
-test_version_skew_is_supported = include(upgrade_readiness.judge_skew)  # AVL-UPG-003
-test_selected_node_labels_remain = include(upgrade_readiness.judge_labels)  # AVL-UPG-004
+test_no_removed_api_is_in_use = bundled_test("AVL-UPG-001")
+test_no_removed_volume_type_is_in_use = bundled_test("AVL-UPG-002")
+test_version_skew_is_supported = bundled_test("AVL-UPG-003")
+test_selected_node_labels_remain = bundled_test("AVL-UPG-004")

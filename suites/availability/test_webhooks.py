@@ -1,7 +1,6 @@
 """Admission webhooks: whether they respond, and whether writes continue when a replica is lost."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability import admission, webhook_configuration
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_webhooks_outlive_a_node = include(webhook_configuration.check_webhooks)  # AVL-WBH-001
-test_writes_go_on_without_one_replica = include(admission.check_replica_loss)  # AVL-WBH-002
+test_webhooks_outlive_a_node = bundled_test("AVL-WBH-001")
+test_writes_go_on_without_one_replica = bundled_test("AVL-WBH-002")

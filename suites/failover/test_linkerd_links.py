@@ -1,6 +1,5 @@
 """The Links of Linkerd."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.linkerd import checks
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_linkerd_links_mirror_services = include(checks.check_links)  # FLT-LKD-001
+test_linkerd_links_mirror_services = bundled_test("FLT-LKD-001")

@@ -1,6 +1,5 @@
 """Whether the pods of each cluster resolve and reach the declared services. Each cluster gets one probe pod."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import service_reachability
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_reach = include(service_reachability.check_reachability)  # FLT-NET-003
+test_reach = bundled_test("FLT-NET-003")

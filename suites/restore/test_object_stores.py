@@ -1,9 +1,8 @@
 """Object stores: age, size, history and protection of the backups. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.s3 import checks
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_the_newest_backup_is_young = include(checks.check_backup_age)  # RST-OBJ-001
-test_the_newest_backup_is_no_stump = include(checks.check_size)  # RST-OBJ-002
-test_backups_are_kept = include(checks.check_retention)  # RST-OBJ-003
-test_backups_are_protected = include(checks.check_protection)  # RST-OBJ-004
+test_the_newest_backup_is_young = bundled_test("RST-OBJ-001")
+test_the_newest_backup_is_no_stump = bundled_test("RST-OBJ-002")
+test_backups_are_kept = bundled_test("RST-OBJ-003")
+test_backups_are_protected = bundled_test("RST-OBJ-004")

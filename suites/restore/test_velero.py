@@ -1,12 +1,11 @@
 """Velero: the content of its backups, their schedules and hooks, and what a restore brings back."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.velero import backup_checks, hooks, trial_restore, volumes
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_a_velero_backup_is_complete = include(backup_checks.check_complete)  # RST-VEL-001
-test_a_velero_backup_is_sound = include(backup_checks.check_status)  # RST-VEL-002
-test_a_velero_backup_restores = include(trial_restore.check_restore)  # RST-VEL-003
-test_velero_has_a_schedule = include(backup_checks.check_schedules)  # RST-VEL-004
-test_velero_ran_the_hooks = include(hooks.check_backup_hooks)  # RST-VEL-005
-test_a_velero_backup_moves = include(trial_restore.check_restore_elsewhere)  # RST-VEL-006
-test_volumes_do_not_come_back_empty = include(volumes.check_volume_data)  # RST-VEL-007
+test_a_velero_backup_is_complete = bundled_test("RST-VEL-001")
+test_a_velero_backup_is_sound = bundled_test("RST-VEL-002")
+test_a_velero_backup_restores = bundled_test("RST-VEL-003")
+test_velero_has_a_schedule = bundled_test("RST-VEL-004")
+test_velero_ran_the_hooks = bundled_test("RST-VEL-005")
+test_a_velero_backup_moves = bundled_test("RST-VEL-006")
+test_volumes_do_not_come_back_empty = bundled_test("RST-VEL-007")

@@ -1,6 +1,5 @@
 """Incident response workflows."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.argo_workflows import checks
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_workflows_can_start = include(checks.check_workflows)  # RST-WFL-001
+test_workflows_can_start = bundled_test("RST-WFL-001")

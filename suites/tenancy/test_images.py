@@ -1,6 +1,5 @@
 """Private images that a node has cached."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy import images
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_private_images_are_private = include(images.judge_private)  # TEN-IMG-001
+test_private_images_are_private = bundled_test("TEN-IMG-001")

@@ -1,6 +1,5 @@
 """The policies of Linkerd."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.linkerd import checks
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_linkerd_policies_apply = include(checks.check_policies)  # TEN-LKD-001
+test_linkerd_policies_apply = bundled_test("TEN-LKD-001")

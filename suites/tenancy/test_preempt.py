@@ -1,6 +1,5 @@
 """Preemption on a full node."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy import preempt
+from pytest_k8sha.rules.check_index import bundled_test
 
-test_priority_evicts_no_neighbour = include(preempt.judge_preemption)  # TEN-PRI-001
+test_priority_evicts_no_neighbour = bundled_test("TEN-PRI-001")

@@ -147,7 +147,7 @@ def child_of(program: processes.Program) -> psutil.Process | None:
         children = psutil.Process(program.pid).children()
     except psutil.NoSuchProcess:
         return None
-    return next((child for child in children if "pytest" in " ".join(child.cmdline())), None)
+    return next((child for child in children if child.cmdline()[:1] not in ([], ["/bin/sh"])), None)
 
 
 def kill(program: processes.Program, *, group: bool) -> str:

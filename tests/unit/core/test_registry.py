@@ -63,6 +63,7 @@ CHECKS = [new(check_id) for check_id in {ids!r}]
 
 
 def clear_caches() -> None:
+    registry._entry_points.cache_clear()
     registry.systems.cache_clear()
     registry._load.cache_clear()
 

@@ -163,8 +163,9 @@ def test_helpers_are_out_of_reach_of_the_terminal(tmp_path: Path, send: signal.S
 
 @pytest.mark.parametrize("number", ALL)
 @pytest.mark.parametrize("reach", [os.kill, os.killpg])
+@pytest.mark.parametrize("call", ["[sys.executable, 'program']", "[], fork=lambda: exec(open('program').read(), {})"])
 def test_a_signalled_parent_lets_its_program_end(
-    tmp_path: Path, number: signal.Signals, reach: Callable[[int, int], None]
+    tmp_path: Path, number: signal.Signals, reach: Callable[[int, int], None], call: str
 ) -> None:
     """Whether the signal goes to the one that waits or, as when a terminal is closed, to both: the program takes back
     what it began, and its code is returned."""
@@ -172,7 +173,7 @@ def test_a_signalled_parent_lets_its_program_end(
     ending = BEGINS.replace("finally:", "except KeyboardInterrupt:") + "        import os; os._exit(7)"
     (tmp_path / "program").write_text(HEAD + ending)
     with heeding(signal.SIGHUP):
-        child = Child(tmp_path, "code, told = _process.interactive([sys.executable, 'program'])\nsys.exit(code + told)")
+        child = Child(tmp_path, f"code, told = _process.interactive({call})\nsys.exit(code + told)")
     child.reaches("begun")
     reach(child.program.pid, number)
     child.reaches("ending")

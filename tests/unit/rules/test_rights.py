@@ -19,6 +19,7 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.guard import CONNECTING, Target
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import SUITES, Catalogue
+from pytest_k8sha.rules.check_index import function_of
 from pytest_k8sha.rules.tenancy import mapping, object_summary, template
 from pytest_k8sha.rules.tenancy.access import HARMLESS, Pair, Rule
 from pytest_k8sha.suites.availability import storage
@@ -74,6 +75,8 @@ def observing(suite: str) -> frozenset[str]:
     }
     files |= set((ROOT / "suites" / suite).glob("conftest.py"))
     waiting = [name for path in files for name, _, typing_only in imports(path) if not typing_only]
+    in_files = [check for check, place in catalogue.places.items() if ROOT / "suites" / place in files]
+    waiting += [function_of(check).partition(":")[0] for check in in_files]
     reached: set[str] = set()
     while waiting:
         name = waiting.pop()

@@ -1,0 +1,60 @@
+"""A run imports and starts only what it needs."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from inspect import signature
+from pathlib import Path
+
+import pytest
+
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules import check_index
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.system_checks import built_in_nodes
+
+ENV = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])}
+
+
+def test_collecting_the_suites_imports_no_check_and_rewrites_no_module(tmp_path):
+    code = f"""
+import json, sys, pytest
+class Count:
+    def pytest_collection_finish(self, session):
+        hook = session.config.pluginmanager.rewrite_hook
+        rewritten = [name for name, module in sys.modules.items() if getattr(module, "__loader__", None) is hook]
+        json.dump([len(session.items), list(sys.modules), rewritten], open("seen.json", "w"))
+    def pytest_configure(self, config):
+        config.pluginmanager.rewrite_hook.mark_rewrite("pytest_k8sha.rules")  # as for an installed wheel
+pytest.main(["--co", "-qq", "-c", "pytest.ini", "--import-mode=importlib", {str(bundled("suites"))!r}], [Count()])
+"""
+    (tmp_path / "pytest.ini").write_text("[pytest]")
+    processes.run([sys.executable, "-c", code], timeout=120, cwd=tmp_path, env=ENV)
+
+    items, modules, rewritten = json.loads((tmp_path / "seen.json").read_text())
+    assert items == len(check_index.bundled_checks())
+    assert not {check_index.function_of(check).partition(":")[0] for check in check_index.bundled_checks()} & {*modules}
+    assert not [name for name in rewritten if name.startswith("pytest_k8sha.rules")]
+
+
+def test_each_bundled_test_has_the_node_and_the_fixtures_of_its_check():
+    catalogue = Catalogue.of([bundled("suites")])
+    assert built_in_nodes([bundled("suites")]) == catalogue.nodes
+    for check, test in catalogue.functions.items():
+        parameters = signature(check_index._load(check_index.function_of(check))).parameters.values()
+        assert list(signature(test).parameters) == [each.name for each in parameters if each.default is each.empty]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux forks")
+def test_a_run_of_bundled_checks_imports_each_module_once(tmp_path):
+    env = {**ENV, "K8SHA_STATE": str(tmp_path / "state"), "PYTHONPROFILEIMPORTTIME": "1"}
+    argv = [sys.executable, "-m", "pytest_k8sha.cli", "run", "AVL-NOD-003", "--cluster=a=local", "--impact=observe"]
+    done = processes.run([*argv, "--json"], timeout=120, cwd=tmp_path, env=env, check=False)
+
+    assert (done.code, json.loads(done.stdout)["exit_code"]) == (5, 5)
+    assert (tmp_path / "k8sha-out" / "index.html").exists()
+    imported = [line.rpartition("|")[2].strip() for line in done.stderr.splitlines() if line.startswith("import time")]
+    assert [imported.count(name) for name in ("site", "pydantic", "jinja2")] == [1, 1, 1]
