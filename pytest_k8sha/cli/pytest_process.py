@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import runpy
 import sys
 import tempfile
 import threading
@@ -136,14 +137,12 @@ def can_fork(chosen: Selection) -> bool:
     return sys.platform == "linux" and "pytest" not in sys.modules and chosen.built_in and threading.active_count() == 1
 
 
-def run_pytest(argv: Sequence[str]) -> int:
-    """Does in this process what a `command_line` does in a new one, and returns the exit code."""
-    import pytest
-
-    sys.argv = [str(Path(pytest.__file__).with_name("__main__.py")), *argv[3:]]
+def run_pytest(argv: Sequence[str]) -> None:
+    """Does in this process what a `command_line` does in a new one. Ends with ``SystemExit``."""
+    sys.argv[1:] = argv[3:]
     if not sys.flags.safe_path:
         sys.path[0] = str(Path.cwd())
-    return pytest.main(sys.argv[1:])
+    runpy.run_module("pytest", run_name="__main__", alter_sys=True)
 
 
 def environment() -> dict[str, str]:

@@ -13,11 +13,11 @@ from typing import IO
 
 
 class Fork:
-    """A child process, like ``Popen``. It closes the file ``close``, and exits with the result of ``main``."""
+    """A child process, like ``Popen``. It closes the file ``close``, calls ``main`` and exits."""
 
     def __init__(
         self,
-        main: Callable[[], int],
+        main: Callable[[], None],
         *,
         env: Mapping[str, str] | None,
         cwd: Path | None,
@@ -40,7 +40,10 @@ class Fork:
                 os.environ.clear()
                 os.environ.update(env)
             os.chdir(cwd or os.curdir)
-            code = main()
+            main()
+            code = 0
+        except SystemExit as end:
+            code = end.code if isinstance(end.code, int) else int(end.code is not None)
         except BaseException as error:  # noqa: BLE001 - the child must never return to the parent's code
             sys.excepthook(type(error), error, error.__traceback__)
             code = 130 if isinstance(error, KeyboardInterrupt) else code

@@ -371,7 +371,7 @@ def interactive(
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
     stdout_to_stderr: bool = False,
-    fork: Callable[[], int] | None = None,
+    fork: Callable[[], None] | None = None,
 ) -> tuple[int, bool]:
     """Runs a program on this process's own terminal; returns its exit code and whether this process was interrupted.
 
@@ -379,7 +379,7 @@ def interactive(
     teardown is not cut short. A SIGINT that no terminal sent may have reached this process alone, as from a CI server:
     the program gets a SIGTERM `LATE` seconds after it, which does nothing to one that is ending already.
     With ``stdout_to_stderr`` the program's standard output goes to ours for errors. ``fork`` replaces the program:
-    a fork of this process calls it, and exits with its result.
+    a fork of this process calls it, and exits.
     """
     stdout = sys.stderr.fileno() if stdout_to_stderr else None
     with contextlib.closing(Watchdog()) as watchdog:

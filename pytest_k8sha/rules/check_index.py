@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -76,10 +77,11 @@ def _load(function: str) -> Any:
 
 @cache
 def _declared_checks() -> Mapping[str, tuple[CheckSpec, str]]:
-    """Imports the modules that mention a check id, and returns the checks that they declare, each with its function."""
+    """Imports the modules that seem to declare checks, and returns those checks, each with its function."""
     package, specs = Path(__file__).parents[1], dict[str, tuple[CheckSpec, str]]()
     for path in sorted(package.glob("[!_]*/**/*.py")):
-        if ids := ID_PATTERN.findall(path.read_text("utf-8")):
+        text = path.read_text("utf-8")
+        if re.search(r"check\(|severity=", text) and (ids := ID_PATTERN.findall(text)):
             module = ".".join(path.relative_to(package.parent).with_suffix("").parts).removesuffix(".__init__")
             for name, value in vars(import_module(module)).items():
                 if (spec := spec_of(value)) and spec.id in ids and (spec.id not in specs or value.__module__ == module):

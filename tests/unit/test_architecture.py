@@ -178,7 +178,8 @@ def test_every_program_dies_with_its_parent() -> None:
     }
     assert unwatched == {"clusters/providers/local/provider.py", "faults/probes/availability.py"}
     other_ways = r"\bos\.(fork|system|popen|spawn|posix_spawn)|multiprocessing|ProcessPool|create_subprocess"
-    assert with_words(rf"{other_ways}|processes import [^\n]*\bstart\b") == []
+    assert with_words(rf"{other_ways}|processes import [^\n]*\bstart\b") == [PACKAGE / "core" / "fork.py"]
+    assert with_words(r"\bcore\.fork\b|core import [^\n]*\bfork\b") == [PACKAGE / "core" / "processes.py"]
 
 
 def test_files_are_replaced_in_one_place() -> None:

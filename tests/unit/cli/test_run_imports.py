@@ -36,7 +36,9 @@ pytest.main(["--co", "-qq", "-c", "pytest.ini", "--import-mode=importlib", {str(
 
     items, modules, rewritten = json.loads((tmp_path / "seen.json").read_text())
     assert items == len(check_index.bundled_checks())
-    assert not {check_index.function_of(check).partition(":")[0] for check in check_index.bundled_checks()} & {*modules}
+    with_checks = {check_index.function_of(check).partition(":")[0] for check in check_index.bundled_checks()}
+    imported = sorted(with_checks.intersection(modules))
+    assert imported == []
     assert not [name for name in rewritten if name.startswith("pytest_k8sha.rules")]
 
 
@@ -57,4 +59,4 @@ def test_a_run_of_bundled_checks_imports_each_module_once(tmp_path):
     assert (done.code, json.loads(done.stdout)["exit_code"]) == (5, 5)
     assert (tmp_path / "k8sha-out" / "index.html").exists()
     imported = [line.rpartition("|")[2].strip() for line in done.stderr.splitlines() if line.startswith("import time")]
-    assert [imported.count(name) for name in ("site", "pydantic", "jinja2")] == [1, 1, 1]
+    assert [imported.count(name) for name in ("site", "pydantic", "pytest_k8sha.reports.html")] == [1, 1, 1]
