@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.errors import FileProblems, UsageError
-from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.registry import ExtensionPoint, has_third_party_systems
 from pytest_k8sha.rules.tenancy.tenant import TenancyModel, Tenant
 
 if TYPE_CHECKING:
@@ -25,15 +25,20 @@ class Models:
     """Looks tenancy models up by name, and delegates each tenant spec to its model."""
 
     def __init__(self, extra: Iterable[TenancyModel] = ()) -> None:
+        self._models: dict[str, TenancyModel] = {}
+        if (extra := list(extra)) or has_third_party_systems():  # otherwise the models are imported on first use
+            self._load(TENANCY_MODELS.merged_with(extra))
+
+    def _load(self, others: Iterable[TenancyModel]) -> None:
         from pytest_k8sha.rules.tenancy.models.existing import ExistingModel
         from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
         from pytest_k8sha.rules.tenancy.models.tenant_crd import TenantCrdModel
         from pytest_k8sha.rules.tenancy.promises import PROMISES
 
-        self._models: dict[str, TenancyModel] = {}
+        models: dict[str, TenancyModel] = {}
         built_in: list[TenancyModel] = [NamespaceModel(), TenantCrdModel(), ExistingModel()]
-        for model in [*built_in, *TENANCY_MODELS.merged_with(extra)]:
-            if self._models.get(model.name, model) is not model:
+        for model in [*built_in, *others]:
+            if models.get(model.name, model) is not model:
                 raise UsageError("two tenancy models have the same name", value=model.name)
             unknown = sorted(model.promises - PROMISES.keys())
             if unknown:
@@ -42,17 +47,20 @@ class Models:
                     value=", ".join(unknown),
                     allowed=PROMISES,
                 )
-            self._models[model.name] = model
+            models[model.name] = model
+        self._models = models | self._models
 
     def get(self, name: str) -> TenancyModel:
         """Raises `UsageError` with the known names."""
-        try:
-            return self._models[name]
-        except KeyError:
-            raise UsageError("unknown tenancy model", value=name, allowed=self._models) from None
+        if not self._models:
+            self._load(())
+        if name not in self._models and name not in self.names:
+            raise UsageError("unknown tenancy model", value=name, allowed=self._models)
+        return self._models[name]
 
     @property
     def names(self) -> list[str]:
+        self._load(TENANCY_MODELS.merged_with(()))
         return sorted(self._models)
 
     def shorthand(self, text: str) -> list[dict[str, Any]]:
