@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_address, ip_network, summarize_address_range
 from itertools import combinations, product
 from typing import TYPE_CHECKING, Any, Literal, Protocol
@@ -99,15 +99,13 @@ ADDRESS_RANGES: ExtensionPoint[RangeSource] = ExtensionPoint("RangeSource", Rang
 
 def cluster_reader(cluster: Cluster) -> Reader:
     """Returns a reader that sends each request once."""
-    answers: dict[tuple[str, str, str], list[Object]] = {}
 
+    @cache
     def read(group: str, kind: str, name: str = "") -> list[Object]:
-        if (group, kind, name) not in answers:
-            served = next((k for k in cluster.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None)
-            fields = f"metadata.name={name}" if name else None
-            objects = cluster.resource(served.api_version, kind).list(fields=fields) if served else []
-            answers[group, kind, name] = objects
-        return answers[group, kind, name]
+        served = next((k for k in cluster.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None)
+        if served and name:
+            return cluster.resource(served.api_version, kind).list(fields=f"metadata.name={name}")
+        return cluster.snapshot.current(served.api_version, kind) if served else []
 
     return read
 

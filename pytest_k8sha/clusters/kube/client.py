@@ -24,7 +24,6 @@ from pytest_k8sha.clusters.kube.discovery import TIMEOUT, Discovery
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.clusters.kube.responses import Answer as Answer
 from pytest_k8sha.clusters.kube.retries import Retries
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, TransportError
 from pytest_k8sha.core.model import nonce
 
@@ -81,6 +80,7 @@ class Client:
         if not self.impersonates:
             self._headers.extend(getattr(make, "impersonation", ()))
         self._headers.setdefault("User-Agent", f"pytest-k8sha/{__version__} (run {guard.run.id})")
+        self._encoded_headers = urllib3.HTTPHeaderDict((name, _in_utf8(text)) for name, text in self._headers.items())
         self.who, self.retries = who, Retries()
         self._discovery = discovery
         if guard.look is None:
@@ -330,25 +330,23 @@ class Client:
         stream: bool,
     ) -> urllib3.BaseHTTPResponse:
         connection, credential = self._ready()
-        own = {"Accept": "application/json"}
-        if credential.authorization:
-            own["Authorization"] = credential.authorization
-        sent = self._headers.copy()
-        sent.update(own | dict(headers or {}))
+        sent = self._encoded_headers.copy()
+        authorization = {"Authorization": credential.authorization} if credential.authorization else {}
+        for name, value in {"Accept": "application/json", **authorization, **(headers or {})}.items():
+            sent[name] = _in_utf8(value)
         data = None
         if body is not None:
             sent["Content-Type"] = content_type or _CONTENT_TYPES.get(method, "application/json")
             data = body if isinstance(body, bytes) else json.dumps(body).encode()
         pairs = [(k, str(v).lower() if isinstance(v, bool) else v) for k, v in (query or {}).items() if v is not None]
         url = f"{connection.host.rstrip('/')}{path}" + (f"?{urlencode(pairs, doseq=True)}" if pairs else "")
-        deadline = clock.Deadline(timeout)
         try:
             response = connection.pools.urlopen(
                 method.upper(),
                 url,
                 body=data,
-                headers=urllib3.HTTPHeaderDict((name, _in_utf8(value)) for name, value in sent.items()),
-                timeout=urllib3.Timeout(connect=min(CONNECT_TIMEOUT, deadline.seconds), read=timeout),
+                headers=sent,
+                timeout=urllib3.Timeout(connect=min(CONNECT_TIMEOUT, timeout), read=timeout),
                 retries=False,
                 redirect=False,
                 preload_content=not stream,
@@ -367,9 +365,7 @@ def _in_utf8(value: str) -> str:
 
 def _transport(error: Exception, method: str, path: str) -> TransportError:
     """Classifies a urllib3 or socket error as a kind of `TransportError`."""
-    from urllib3 import exceptions as known
-
-    text = str(error)
+    known, text = urllib3.exceptions, str(error)
     cause = error.args[-1] if error.args else None
     kind = "other"
     if isinstance(error, (known.SSLError, ssl.SSLError)):

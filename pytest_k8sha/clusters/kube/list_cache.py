@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-import marshal
 import threading
 from collections.abc import Callable, Hashable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
+
+import orjson
 
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.errors import ApiError
@@ -31,12 +33,15 @@ class Snapshot:
     _derived: dict[Hashable, Any] = field(default_factory=dict)
 
     def list(self, api_version: str, kind: str, namespace: str = "") -> Objects:
-        """All objects of a kind, in every namespace or in one. Do not change what it returns."""
+        """All objects of a kind, in every namespace or in one. Do not change what it returns.
+
+        The ``managedFields`` of pods and of the group ``apps`` lack ``fieldsV1``, which is half of their size."""
         with self._lock:
             key = (api_version, kind)
             if key not in self._lists:
+                compact = _Compactor(keep_fields=kind != "Pod" and api_version != "apps/v1")
                 with garbage_collection.paused():
-                    by_namespace = {"": self.client.resource(api_version, kind).list(each_page=_share_equal_parts)}
+                    by_namespace = {"": self.client.resource(api_version, kind).list(each_page=compact)}
                 for item in by_namespace[""]:
                     if name := item["metadata"].get("namespace"):
                         by_namespace.setdefault(name, []).append(item)
@@ -69,6 +74,12 @@ class Snapshot:
                     raise
         return self.client.resource(api_version, kind).list(namespace)
 
+    def namespace(self, name: str) -> dict[str, Any]:
+        """Returns a namespace, in a read-only run from the cached list if there is one. Raises `ApiError`."""
+        listed = (self.cached("v1", "Namespace") if self.read_only else None) or ()
+        cached = next((item for item in listed if item["metadata"]["name"] == name), None)
+        return cached or self.client.resource("v1", "Namespace").get(name)
+
     def derived(self, key: Hashable, compute: Callable[[], T]) -> T:
         """Returns the result of ``compute``. A read-only run caches it under ``key``. Errors are not cached."""
         if not self.read_only:
@@ -84,16 +95,32 @@ class Snapshot:
             self.turn += 1
 
 
-def _share_equal_parts(page: Objects) -> None:
-    """Deduplicates equal parts of the objects in a large page to save memory: the pods of a workload hardly differ."""
-    parts: dict[bytes, Any] = {}
-    for item in page if len(page) >= 100 else ():
-        _share(item, parts)
+class _Compactor:
+    """Reduces the pages of one list. Equal parts of their objects become one: the pods of a workload hardly differ."""
 
+    def __init__(self, *, keep_fields: bool) -> None:
+        self._keep_fields = keep_fields
+        self._parts: dict[str | bytes, Any] = {}
+        self._repeated: dict[str | bytes, Any] = {}
 
-def _share(parent: Any, parts: dict[bytes, Any]) -> None:
-    for key, value in parent.items() if type(parent) is dict else enumerate(parent):
-        # Version 2 serializes equal values identically, and distinguishes 1 from True.
-        parent[key] = parts.setdefault(marshal.dumps(value, 2), value)
-        if parent[key] is value and type(value) in {dict, list}:
-            _share(value, parts)
+    def __call__(self, page: Objects) -> None:
+        for item in () if self._keep_fields else page:
+            for entry in item["metadata"].get("managedFields") or ():
+                entry.pop("fieldsV1", None)
+        with suppress(orjson.JSONEncodeError):  # such a page stays as it is
+            for item in page if len(page) >= 100 else ():
+                self._share(item)
+        self._parts, self._repeated = self._repeated, {}  # the other parts are unlikely to be on the next page
+
+    def _share(self, parent: Any) -> None:
+        parts = self._parts
+        for key, value in parent.items() if type(parent) is dict else enumerate(parent):
+            is_text = type(value) is str
+            if is_text or type(value) in {dict, list}:
+                # JSON distinguishes 1 from True. The copy frees the large buffer of orjson.
+                content = value if is_text else orjson.dumps(value) + b" "
+                first = parts.setdefault(content, value)
+                if first is not value:
+                    parent[key] = self._repeated[content] = first
+                elif not is_text:
+                    self._share(value)

@@ -18,6 +18,8 @@ Object = dict[str, Any]
 
 FIELD_MANAGER = "pytest-k8sha"
 PAGE = 500
+SMALL_PAGE = 200
+"""For callers that reduce each page to save memory: a parsed pod takes about 40 kB."""
 _STRICT = {"fieldValidation": "Strict", "fieldManager": FIELD_MANAGER}
 
 
@@ -58,7 +60,11 @@ class Resource:
 
         The API guarantees no order, so they are sorted by namespace and name, as etcd does."""
         items: list[Object] = []
-        query: dict[str, Any] = {"limit": PAGE, "labelSelector": labels, "fieldSelector": fields}
+        query: dict[str, Any] = {
+            "limit": SMALL_PAGE if each_page else PAGE,
+            "labelSelector": labels,
+            "fieldSelector": fields,
+        }
         while True:
             try:
                 answer = self.client.request("GET", self.kind.path(namespace), query=query)

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
+
+import orjson
 
 from pytest_k8sha.core.errors import ApiError, TransportError
 
@@ -28,13 +31,11 @@ class Answer:
 def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:
     """The parsed body (text where it is not JSON). Raises `ApiError` for a status of 400 or more, and `TransportError`
     for a body that was cut."""
-    raw = response.data
-    parsed: Any = raw.decode("utf-8", "replace")
-    if "json" in response.headers.get("Content-Type", ""):
-        try:
-            parsed = json.loads(raw)
-        except ValueError as error:
-            raise TransportError("truncated", method=method, path=path, cause=str(error)) from error
+    raw, is_json = response.data, "json" in response.headers.get("Content-Type", "")
+    try:
+        parsed = _parse(raw) if is_json else raw.decode("utf-8", "replace")
+    except ValueError as error:
+        raise TransportError("truncated", method=method, path=path, cause=str(error)) from error
     if response.status < 400:
         return parsed
     status: dict[str, Any] = parsed if isinstance(parsed, dict) else {"message": str(parsed)[:LONGEST_MESSAGE]}
@@ -48,6 +49,14 @@ def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:
         details=status.get("details"),
         retry_after=float(after) if after.isdigit() else None,
     )
+
+
+def _parse(raw: bytes) -> Any:
+    """orjson is faster, but rounds integers beyond 64 bits, which only a proxied service can send."""
+    if raw.startswith((b'{"kind":', b'{"apiVersion":')):
+        with suppress(ValueError):  # `json` reads more, such as half a surrogate pair
+            return orjson.loads(raw)
+    return json.loads(raw)
 
 
 def status_object(body: bytes | None) -> dict[str, Any]:

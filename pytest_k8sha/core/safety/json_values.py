@@ -20,8 +20,10 @@ def plain(value: Any, depth: int = 0) -> Any:
 
     A text with half a surrogate pair, which UTF-8 cannot carry, gets a replacement character in its place.
     """
-    if value is None or isinstance(value, bool):
+    if value is None or isinstance(value, bool) or (type(value) is str and value.isascii()):
         return value
+    if type(value) is dict and depth < MAX_DEPTH:  # the most common case, before the slow tests of abstract types
+        return {_text(str(key)): plain(item, depth + 1) for key, item in value.items()}
     if isinstance(value, Enum):
         return _text(str(value)) if isinstance(value, (str, IntEnum)) else plain(value.value, depth)
     if isinstance(value, str):
@@ -48,4 +50,4 @@ def plain(value: Any, depth: int = 0) -> Any:
 
 
 def _text(value: str) -> str:
-    return "".join(value) if value.isascii() else value.encode("utf-8", "replace").decode("utf-8")
+    return value if type(value) is str and value.isascii() else value.encode("utf-8", "replace").decode("utf-8")

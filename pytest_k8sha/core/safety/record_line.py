@@ -39,10 +39,7 @@ _ASTRAL = re.compile(rb"[\xf0-\xf4]")
 
 def encode(line: Line) -> tuple[bytes, str]:
     """The line as bytes with its newline, and its hash."""
-    import rfc8785  # here, so that reading a record does not need it
-
-    content: dict[str, Any] = {key: value for key, value in line.items() if key != "hash"}
-    body = rfc8785.dumps(content)
+    body = _canonical_form({key: value for key, value in line.items() if key != "hash"})
     digest = sha256(body).hexdigest()
     tail = _tail(line)
     return body[: -len(tail)] + f'"hash":"{digest}",'.encode() + tail + b"\n", digest
@@ -81,17 +78,19 @@ def damage(raw: bytes, line: Line) -> str:
 
 
 def canonical(raw: bytes, line: Line) -> bool:
-    """Whether ``raw`` is the form that RFC 8785 gives the line.
-
-    The much faster encoder of `json` writes the same bytes, except for whole floats, exponents, and the order of keys
-    with characters beyond U+FFFF. It decides only where the line has none of these.
-    """
+    """Whether ``raw`` is the form that RFC 8785 gives the line."""
     try:
-        unusual = _WHOLE_FLOAT.search(raw) or _EXPONENT.search(raw) or (not raw.isascii() and _ASTRAL.search(raw))
-        if not unusual and _ENCODER.encode(line).encode() == raw:
-            return True
-        import rfc8785
-
-        return rfc8785.dumps(cast("dict[str, Any]", line)) == raw
+        return _canonical_form(cast("dict[str, Any]", line)) == raw
     except (ValueError, RecursionError):
         return False
+
+
+def _canonical_form(content: dict[str, Any]) -> bytes:
+    """The much faster encoder of `json` writes the bytes of RFC 8785, except for whole floats, exponents, and the order
+    of keys with characters beyond U+FFFF. Its result is used only if it has none of these."""
+    raw = _ENCODER.encode(content).encode()
+    if _WHOLE_FLOAT.search(raw) or _EXPONENT.search(raw) or (not raw.isascii() and _ASTRAL.search(raw)):
+        import rfc8785
+
+        return rfc8785.dumps(content)
+    return raw

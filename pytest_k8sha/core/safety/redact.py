@@ -11,6 +11,7 @@ import base64
 import json
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Any
 from urllib.parse import quote, quote_plus
 
@@ -20,6 +21,7 @@ MIN_SECRET = 6
 MIN_LINE = 16
 """The lines of a multiline secret are searched for separately from this length, since output may indent or wrap
 them."""
+_CACHED_TEXTS = 10_000
 
 _FIELDS = (
     *("token", "password", "passwd", "passphrase", "authorization", "apikey"),
@@ -117,6 +119,8 @@ class Redactor:
 
     def __init__(self, secrets: Iterable[str | bytes] = ()) -> None:
         self._known = _Known()
+        self._redacted: dict[str, str] = {}
+        """Recent results of `text`. Keys and most values repeat in each finding."""
         for secret in secrets:
             self.add(secret)
 
@@ -133,6 +137,7 @@ class Redactor:
         variants |= {part.strip() for part in text.splitlines() if len(part.strip()) >= MIN_LINE}
         # What is a part of the mask itself reveals nothing, and could never be taken out.
         self._known.add(form for form in variants if len(form) >= MIN_SECRET and form not in MASK)
+        self._redacted = {}  # not `clear`: another thread may be about to store a result that ignores this secret
         return True
 
     def redact(self, value: Any) -> Any:
@@ -141,6 +146,14 @@ class Redactor:
 
     def text(self, value: str) -> str:
         """``value`` without secrets."""
+        redacted = self._redacted
+        if (result := redacted.get(value)) is None:
+            if len(redacted) >= _CACHED_TEXTS:
+                redacted.clear()
+            result = redacted[value] = self._text(value)
+        return result
+
+    def _text(self, value: str) -> str:
         value = self._known_out(value)
         if _HINT.search(value):
             before = value
@@ -204,6 +217,7 @@ class Redactor:
             return MASK
 
 
+@lru_cache(maxsize=4096)
 def is_credential(name: str) -> bool:
     """Whether a field, an option or an environment variable of this name holds a credential."""
     return name.lower().replace("-", "").replace("_", "").endswith(_FIELDS)

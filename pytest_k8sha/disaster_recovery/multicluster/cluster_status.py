@@ -184,7 +184,11 @@ def _get(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) ->
 
 
 def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Iterator[Object]:
-    continue_token: str | None = ""
+    """A read-only run reuses its cached list of nodes, pods or Services, to which ``query`` does not apply."""
+    kind = {"/api/v1/nodes": "Node", "/api/v1/pods": "Pod", "/api/v1/services": "Service"}.get(path)
+    cached = cluster.snapshot.cached("v1", kind) if kind and cluster.only_read else None
+    yield from cached or ()
+    continue_token = "" if cached is None else None
     while continue_token is not None:
         page = {"continue": continue_token} if continue_token else {}
         answer = _get(cluster, deadline, path, limit=PAGE, **query, **page)
@@ -285,7 +289,10 @@ def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) ->
             capacity[resource] += parse((node_status.get("allocatable") or {}).get(resource, "0"))
     requests = Counter(
         request
-        for pod in _unfinished_pods(cluster, deadline)
+        for pod in _items(
+            cluster, deadline, "/api/v1/pods", fieldSelector="status.phase!=Succeeded,status.phase!=Failed"
+        )
+        if not is_terminated(pod)
         for container in pod["spec"].get("containers") or []
         for request in (value_at(container, "resources.requests") or {}).items()
     )
@@ -293,14 +300,6 @@ def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) ->
     for (resource, text), count in requests.items():
         used[resource] += count * parse(text)
     status.share = {resource: float(used[resource] / total) for resource, total in capacity.items() if total}
-
-
-def _unfinished_pods(cluster: Cluster, deadline: clock.Deadline) -> Iterator[Object]:
-    """Returns the pods that have not terminated. A read-only run reuses its cached list of pods."""
-    pods = cluster.snapshot.cached("v1", "Pod") if cluster.only_read else None
-    if pods is None:
-        return _items(cluster, deadline, "/api/v1/pods", fieldSelector="status.phase!=Succeeded,status.phase!=Failed")
-    return (pod for pod in pods if not is_terminated(pod))
 
 
 def _balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:

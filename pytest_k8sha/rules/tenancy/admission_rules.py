@@ -122,7 +122,7 @@ def _operations(rules: Iterable[Mapping[str, Any]], group: str, resource: str) -
 def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
     """Returns the cluster's webhooks and policies as they apply to a namespace. Raises `ApiError` and
     `TransportError`."""
-    labels = labels_of(cluster.resource("v1", "Namespace").get(namespace))
+    labels = labels_of(cluster.snapshot.namespace(namespace))
     rules = []
     for configuration in cluster.snapshot.current(API, "ValidatingWebhookConfiguration"):
         for webhook in configuration.get("webhooks") or []:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
@@ -78,8 +79,9 @@ def collect(
 ) -> Diagnosis:
     """Returns the state of the namespaces and nodes, and the bindings of the findings' subjects. Anything that cannot
     be read within the budget is reported as missing, without raising an error."""
-    deadline, masks = clock.Deadline(BUDGET), Masks()
-    names = list(dict.fromkeys(namespaces))
+    deadline, names = clock.Deadline(BUDGET), list(dict.fromkeys(namespaces))
+    # A read-only run reads the same namespaces only after its first failed check.
+    masks, finished = cluster.snapshot.derived((Diagnosis, *names[:NAMESPACES]), lambda: (Masks(), list[Reader]()))
     finding_list, persona_list = list(findings), list(personas)
 
     def part(work: Callable[[Reader], None]) -> tuple[Reader, Callable[[], None]]:
@@ -87,12 +89,14 @@ def collect(
         return reader, lambda: work(reader)
 
     jobs = [part(lambda reader: grants.tell(reader, finding_list, persona_list))] if finding_list else []
-    jobs += [part(lambda reader, name=name: _namespace(reader, name)) for name in names[:NAMESPACES]]  # type: ignore[misc]
-    jobs.append(part(_nodes))
+    parts = [part(partial(_namespace, name=name)) for name in names[:NAMESPACES]] + [part(_nodes)]
+    jobs += [(reader, lambda: None) for reader in finished] or parts
     pool = ThreadPoolExecutor(WORKERS)
     futures = [pool.submit(work) for _, work in jobs]
     late = wait(futures, timeout=deadline.left).not_done
     pool.shutdown(wait=False, cancel_futures=True)
+    if not (finished or late or deadline.passed or any(future.exception() for future in futures)):
+        finished.extend(reader for reader, _ in parts)
     diagnosis = Diagnosis()
     missing: list[str] = []
     for (reader, _), future in zip(jobs, futures, strict=True):

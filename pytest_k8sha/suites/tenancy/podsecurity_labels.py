@@ -45,10 +45,9 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     version."""
     is_twin = cluster.state.provider == "twin"
     minor = pod_variants.minor_of(about(cluster.state).version if is_twin else cluster.capabilities.version)
-    namespaces = cluster.resource("v1", "Namespace")
     for tenant in tenants:
         for namespace in tenant.namespaces:
-            obj = namespaces.get(namespace)
+            obj = cluster.snapshot.namespace(namespace)
             scoped, labels = about_namespace(judge, namespace), labels_of(obj)
             minimums = {"enforce": tenant.expects.pod_security, "audit": "restricted", "warn": "restricted"}
             levels = {

@@ -255,3 +255,11 @@ def test_no_text_takes_long(text: str) -> None:
     started = os.times().user
     Redactor(["secret-1"]).text(text)
     assert os.times().user - started < 1.0
+
+
+def test_a_text_is_searched_again_for_a_new_secret() -> None:
+    """Results are cached, but only until another secret becomes known."""
+    redactor = Redactor()
+    assert redactor.text("the pet is pet-7f3a") == "the pet is pet-7f3a"
+    redactor.add("pet-7f3a")
+    assert redactor.text("the pet is pet-7f3a") == f"the pet is {MASK}"

@@ -33,8 +33,7 @@ def read(
     }
     namespace = {"metadata": {"name": "acme", "labels": {"team": "acme"}}}
     cluster: Any = SimpleNamespace(
-        resource=lambda *_: SimpleNamespace(get=lambda _: namespace),
-        snapshot=SimpleNamespace(current=lambda _, kind: objects[kind]),
+        snapshot=SimpleNamespace(current=lambda _, kind: objects[kind], namespace=lambda _: namespace)
     )
     (found,) = admission_rules.read(cluster, "acme")
     return found

@@ -5,10 +5,14 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
+from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.plugin.verdicts import Verdicts
 from pytest_k8sha.rules.tenancy import object_summary
-from pytest_k8sha.rules.tenancy.diagnostics import LIMIT, Diagnosis
+from pytest_k8sha.rules.tenancy.diagnostics import LIMIT, Diagnosis, collect
 
 
 def test_bounded() -> None:
@@ -59,3 +63,22 @@ def test_a_teardown_tells_no_secret() -> None:
     call: Any = SimpleNamespace(excinfo=SimpleNamespace(value=ValueError("pet-7f3a")))
     Verdicts(session)._forgive(case, call, report)
     assert [item["problem"] for item in report.k8sha_teardown] == ["ValueError: [redacted]", "[redacted]"]
+
+
+@pytest.mark.parametrize("read_only", [True, False])
+def test_a_read_only_run_reads_the_same_namespaces_once(read_only: bool) -> None:
+    """Other namespaces are read, and so is everything on a cluster that the run may change."""
+    paths: list[str] = []
+
+    def request(_method: str, path: str, **_: Any) -> Any:
+        paths.append(path)
+        return {"metadata": {"name": "shop"}, "items": []}
+
+    retries, guard = SimpleNamespace(enabled=read_only), SimpleNamespace(ceiling=Impact.OBSERVE)
+    client: Any = SimpleNamespace(request=request, retries=retries, guard=guard)
+    cluster: Any = SimpleNamespace(client=client, snapshot=Snapshot(client))
+    first, once = collect(cluster, ["shop"]), len(paths)
+    assert collect(cluster, ["shop"]).data == first.data != {}
+    assert len(paths) == (once if read_only else 2 * once)
+    collect(cluster, ["data"])
+    assert "/api/v1/namespaces/data/pods" in paths
