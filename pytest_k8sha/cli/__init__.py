@@ -2,9 +2,18 @@
 
 from __future__ import annotations
 
+import gc
+
 
 def main() -> None:
     """The entry point of the command. Ends the process with the exit code of `pytest_k8sha.cli.app`."""
+    gc.set_threshold(150_000)  # imports and parsed documents create many objects, and hardly any cycles
+    from pytest_k8sha.cli import dataclass_methods
+
+    dataclass_methods.defer()
     from pytest_k8sha.cli.app import app
 
-    app.run()
+    try:
+        app.run()
+    finally:
+        gc.freeze()  # otherwise Python scans all objects several times before it exits

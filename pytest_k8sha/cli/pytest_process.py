@@ -7,7 +7,8 @@ import runpy
 import sys
 import tempfile
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -32,6 +33,9 @@ QUIET = (
 )
 """Options for the bundled suites. The report and the summary replace pytest's failure output. The Hypothesis plugin is
 disabled: no suite needs it, and it spends a third of a second on imports at the end of each run."""
+
+UNUSED_PLUGINS = ("-p", "no:unittest", "-p", "no:xdist", "-p", "no:xdist.looponfail")
+"""Saves their imports in a run of the built-in checks without workers."""
 
 
 def exit_code(pytest_code: int, model: ReportModel | None, *, interrupted: bool = False) -> int:
@@ -137,8 +141,18 @@ def can_fork(chosen: Selection) -> bool:
     return sys.platform == "linux" and "pytest" not in sys.modules and chosen.built_in and threading.active_count() == 1
 
 
-def run_pytest(argv: Sequence[str]) -> None:
-    """Does in this process what a `command_line` does in a new one. Ends with ``SystemExit``."""
+def prepare_fork(argv: Sequence[str]) -> Callable[[], None]:
+    """Loads what both processes need, and returns the function that runs a `command_line` in the fork."""
+    from pytest_k8sha.core.registry import systems
+    from pytest_k8sha.reports import merge  # noqa: F401 - the plugin uses much of what it imports
+    from pytest_k8sha.rules.check_index import bundled_checks
+
+    systems()
+    bundled_checks()
+    return partial(_run_pytest, argv)
+
+
+def _run_pytest(argv: Sequence[str]) -> None:
     sys.argv[1:] = argv[3:]
     if not sys.flags.safe_path:
         sys.path[0] = str(Path.cwd())

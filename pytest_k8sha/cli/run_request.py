@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,6 +11,7 @@ from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
 from pytest_k8sha.cli.pytest_process import (
     RECORD,
+    UNUSED_PLUGINS,
     can_fork,
     check_state,
     check_workers,
@@ -19,8 +19,8 @@ from pytest_k8sha.cli.pytest_process import (
     default_workers,
     environment,
     exit_code,
+    prepare_fork,
     prepare_output,
-    run_pytest,
 )
 from pytest_k8sha.cli.run_outcome import Outcome, last_whole
 
@@ -88,6 +88,7 @@ class RunRequest:
             *[f"--k8sha-compare={file}" for file in earlier],
             *(["--k8sha-keep=always"] if self.keep else []),
             *(["-n", workers] if workers is not None else []),
+            *(UNUSED_PLUGINS if quiet and selection.built_in and workers is None and not pytest_args else []),
             *[f"--k8sha-check-registry={host}" for host in self.check_registry],
             *self.plugin_options,
             *pytest_args,
@@ -95,7 +96,7 @@ class RunRequest:
         record = folder / RECORD
         with temporary.folder() as scratch:  # pytest keeps the tmp_path of a user's tests where the user expects it
             env = environment() | ({"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {})
-            fork = partial(run_pytest, argv) if can_fork(selection) else None
+            fork = prepare_fork(argv) if can_fork(selection) else None
             code, interrupted = processes.interactive(argv, env=env, stdout_to_stderr=self.as_json, fork=fork)
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
         with signals.Interruption(quiet=True) as interruption:

@@ -245,9 +245,11 @@ class Options:
     @property
     def prices(self) -> Prices | None:
         """The parsed price file. Raises `FileProblems`."""
+        if not self.price_file:
+            return None
         from pytest_k8sha.rules.tenancy import prices
 
-        return prices.read(self.price_file) if self.price_file else None
+        return prices.read(self.price_file)
 
     @classmethod
     def of(cls, config: pytest.Config) -> Options:

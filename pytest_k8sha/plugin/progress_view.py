@@ -11,6 +11,7 @@ import textwrap
 import threading
 from collections import Counter
 from collections.abc import Generator, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -20,7 +21,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
-    from rich.console import Console, RenderableType
+    from rich.console import RenderableType
     from rich.live import Live
 
 NAME = "k8sha-progress-view"
@@ -62,7 +63,6 @@ class ProgressView:
         self._message = ""
         self._printed, self._due = 0, PAUSES[0]
         self._lock = threading.RLock()
-        self._console: Console | None = None
         self._live: Live | None = None
 
     def plan(self, cases: Iterable[Mapping[str, Any]]) -> None:
@@ -141,9 +141,12 @@ class ProgressView:
     def _open(self) -> None:
         if not os.isatty(self._terminal):
             return
+        from rich.console import Console
         from rich.live import Live
 
-        self._live = Live(get_renderable=self.render, console=self._writer(), refresh_per_second=4, transient=True)
+        file = os.fdopen(self._terminal, "w", encoding="utf-8", errors="replace", closefd=False)
+        console = Console(file=file, highlight=False)
+        self._live = Live(get_renderable=self.render, console=console, refresh_per_second=4, transient=True)
         self._live.start()
 
     def _print_if_due(self, text: str) -> None:
@@ -153,15 +156,12 @@ class ProgressView:
             self._print(textwrap.shorten(text, 89, placeholder="…"))
 
     def _print(self, text: str) -> None:
-        self._writer().print(f"{self._clock.spent:7.1f} s  {text}", markup=False, soft_wrap=True)
-
-    def _writer(self) -> Console:
-        if self._console is None:
-            from rich.console import Console
-
-            file = os.fdopen(self._terminal, "w", encoding="utf-8", errors="replace", closefd=False)
-            self._console = Console(file=file, highlight=False)
-        return self._console
+        line = f"{self._clock.spent:7.1f} s  {text}"
+        if self._live is not None:
+            self._live.console.print(line, markup=False, soft_wrap=True)
+        else:
+            with suppress(OSError):  # the terminal may be gone while the run continues
+                os.write(self._terminal, f"{line}\n".encode(errors="replace"))
 
 
 def _key(case: Mapping[str, Any]) -> tuple[str, str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -36,13 +36,13 @@ _API_VERSIONS = {
 def discover(session: Session, cluster: Cluster, orders: Sequence[TenantOrder], ready: Readiness) -> None:
     """Adds the team of each namespace to the facts of a cluster. It only reads, and never raises."""
     from pytest_k8sha.reports.owners import APPLIED_FACT, PROBLEM_FACT, TEAMS_FACT
-    from pytest_k8sha.rules.tenancy import platform_evidence, team_labels, unmapped
+    from pytest_k8sha.rules.tenancy import platform_evidence, team_labels
 
     tenants = {name: tenant["name"] for tenant in ready.tenants for name in tenant["namespaces"] or [tenant["name"]]}
     try:
         namespaces, keys = cluster.snapshot.current("v1", "Namespace"), session.options.team_labels
         platform = platform_evidence.platform_of(cluster, keys)
-        teams = team_labels.assign(namespaces, tenants, keys, unmapped.platform_matcher(orders), platform)
+        teams = team_labels.assign(namespaces, tenants, keys, _platform_matcher(orders), platform)
         created = (space["metadata"] for space in namespaces if LABEL_RUN in (space["metadata"].get("labels") or ()))
         if applied := sorted(meta["name"] for meta in created if teams.namespaces[meta["name"]] == PLATFORM):
             ready.facts[APPLIED_FACT] = applied
@@ -50,6 +50,14 @@ def discover(session: Session, cluster: Cluster, orders: Sequence[TenantOrder], 
         ready.facts[PROBLEM_FACT] = str(error)
         teams = team_labels.assign([], tenants, session.options.team_labels)
     ready.facts[TEAMS_FACT], ready.teams = teams.namespaces, asdict(teams)
+
+
+def _platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
+    if not orders:
+        return lambda _: False
+    from pytest_k8sha.rules.tenancy import unmapped
+
+    return unmapped.platform_matcher(orders)
 
 
 def validate(session: Session, fleet: Fleet) -> None:

@@ -323,7 +323,7 @@ def _skipping(item: pytest.Item) -> Iterator[None]:
         case = case_of(item)
         if case is None or _is_test_error(case, error):
             raise
-        raise pytest.skip.Exception(str(error)) from error
+        raise pytest.skip.Exception(str(error)) from error.with_traceback(None)  # pytest would format it
 
 
 def _is_test_error(case: Case, error: NotEvaluated) -> bool:

@@ -60,3 +60,5 @@ def test_a_run_of_bundled_checks_imports_each_module_once(tmp_path):
     assert (tmp_path / "k8sha-out" / "index.html").exists()
     imported = [line.rpartition("|")[2].strip() for line in done.stderr.splitlines() if line.startswith("import time")]
     assert [imported.count(name) for name in ("site", "pydantic", "pytest_k8sha.reports.html")] == [1, 1, 1]
+    unused = ("rules.tenancy.models.existing", "rules.tenancy.prices", "systems.kind.provider", "rules.workloads.model")
+    assert not {f"pytest_k8sha.{name}" for name in unused}.intersection(imported)
