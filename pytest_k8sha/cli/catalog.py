@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.registry import systems
 from pytest_k8sha.core.settings import bundled
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.check_index import bundled_checks
 
 COLUMNS = ("id", "title", "suite", "severity", "impact", "requires", "controls", "mutants")
 INDEX = Path(__file__).with_name("catalog_index.json")
@@ -26,9 +26,6 @@ INDEX = Path(__file__).with_name("catalog_index.json")
 @options.debug
 def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None:
     """List every check of the suites in FOLDERS (default: the bundled suites)."""
-    from pytest_k8sha.rules.catalogue import Catalogue
-    from pytest_k8sha.rules.check_index import bundled_checks
-
     stored = None if folders else index()
     rows = described(
         Catalogue({**bundled_checks()}, stored["places"], mutants=stored["mutants"]) if stored else read(folders)
@@ -50,16 +47,12 @@ def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None
 
 def index() -> dict[str, Any] | None:
     """Returns the content of `INDEX`, or None if a third-party system can add to it."""
-    from pytest_k8sha.core.registry import systems
-
     return json.loads(INDEX.read_bytes()) if all(system.built_in for system in systems()) else None
 
 
 def read(folders: tuple[Path, ...] = ()) -> Catalogue:
     """Returns the catalogue of the folders, or of the bundled suites, with the bundled mutants and those of all
     installed systems."""
-    from pytest_k8sha.core.registry import systems
-    from pytest_k8sha.rules.catalogue import Catalogue
     from pytest_k8sha.rules.mutants import of_system
 
     catalogue = Catalogue.of(folders or [bundled("suites")])
@@ -78,9 +71,7 @@ def mutants(fixtures: Path) -> dict[str, list[str]]:
     checks_by_mutant = {}
     root = fixtures / "mutants"
     for path in sorted(root.rglob("*.yaml")):
-        text = path.read_text()
-        head, _, _ = text.partition("\npatch:")  # the patch is long and names no check
-        data = yaml_io.load(head if "\nchecks:" in head else text)
+        data = yaml_io.load(path.read_text())
         if isinstance(data, dict) and isinstance(data.get("checks"), list):
             checks_by_mutant[path.relative_to(root).with_suffix("").as_posix()] = list(map(str, data["checks"]))
     return checks_by_mutant

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from pytest_k8sha.cli import catalog, console, options, recorded_run
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.problems import Problem
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports import fix_plan, problem_lookup
+from pytest_k8sha.reports.model import ReportModel
+from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.problems.cause_table import cause_table
+from pytest_k8sha.reports.screen import wrap
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.check_index import installed_checks
 
 SHOWN = 20
 """The most problems that are described in full."""
@@ -48,11 +52,6 @@ def explain(
     The argument is a check id such as AVL-PDB-001, or a cause or problem id that `k8sha findings` lists. A check or
     a cause needs no run.
     """
-    from pytest_k8sha.reports import problem_lookup
-    from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.problems import problems
-    from pytest_k8sha.reports.problems.cause_table import cause_table
-
     model, arguments = ReportModel([], [], [], []), ""
     if records or any(recorded_run.DEFAULT.glob("record*.jsonl")):
         model, arguments = recorded_run.read(records, exceptions, team, namespace)
@@ -96,9 +95,6 @@ def _check_named(reference: str, checks: dict[str, dict[str, Any]]) -> str:
 
 def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     """Returns the lint rules, the bundled checks, those of installed systems, and those in ``paths``."""
-    from pytest_k8sha.rules.catalogue import Catalogue
-    from pytest_k8sha.rules.check_index import installed_checks
-
     entries = (spec.as_dict() for spec in {**installed_checks(), **Catalogue.of(paths).checks}.values())
     checks = {entry["id"]: {key: entry[key] for key in ("id", *_FIELDS)} for entry in entries}
     if stored := catalog.index():
@@ -109,8 +105,6 @@ def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
 
 
 def _check(check: dict[str, Any], *, full: bool) -> Iterator[str]:
-    from pytest_k8sha.reports.screen import wrap
-
     if not full:
         yield from wrap(f"{check['id']}: {check['title']}", f"{'also fails:':<13}")
         return
@@ -125,9 +119,6 @@ def _check(check: dict[str, Any], *, full: bool) -> Iterator[str]:
 
 def _results(check: str, model: ReportModel) -> Iterator[str]:
     """Yields the verdict of a check on each cluster of the run."""
-    from pytest_k8sha.core.model import Verdict
-    from pytest_k8sha.reports.screen import wrap
-
     results = [result for result in (*model.results, *model.absent) if result.name == check]
     for result in results:
         reason = "" if result.verdict is Verdict.FAILED else f": {result.reason}"
@@ -138,9 +129,6 @@ def _results(check: str, model: ReportModel) -> Iterator[str]:
 
 
 def _problems(problems: Sequence[Problem], model: ReportModel, arguments: str) -> Iterator[str]:
-    from pytest_k8sha.reports import fix_plan
-    from pytest_k8sha.reports.screen import wrap
-
     for problem in problems[:SHOWN]:
         yield ""
         yield from wrap(problem.title, suffix=f" [{problem.id}]")

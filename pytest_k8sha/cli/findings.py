@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from difflib import get_close_matches
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -13,10 +14,12 @@ from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.problems import Problem
+from pytest_k8sha.reports import gaps
+from pytest_k8sha.reports.fix_text import unresolved
+from pytest_k8sha.reports.labels import plural
+from pytest_k8sha.reports.model import ReportModel, severity_rank
+from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.screen import cut
 
 SEVERITIES = ("critical", "high", "medium", "low")
 CONSEQUENCES = ("broken", "exposed", "maintenance", "loss", "hygiene")
@@ -58,11 +61,6 @@ def findings(
     RUN is a record or its folder (default: k8sha-out). A problem is one object with one cause; `k8sha explain`,
     `k8sha fix` and `k8sha accept` take its id or its cause. The exit code is 0 whatever the problems.
     """
-    from pytest_k8sha.reports import gaps
-    from pytest_k8sha.reports.labels import plural
-    from pytest_k8sha.reports.model import severity_rank
-    from pytest_k8sha.reports.problems import problems
-
     if not_evaluated and (consequence or search or accepted):
         raise UsageError("--consequence, --search and --accepted apply to problems, not to --not-evaluated")
     model, arguments = recorded_run.read([*runs, *records], exceptions, team, namespace)
@@ -115,8 +113,6 @@ def findings(
 
 def _check_prefixes(prefixes: Sequence[str], model: ReportModel) -> None:
     """Raises `UsageError` for a check that is not in the run, since an empty list would look like a pass."""
-    from difflib import get_close_matches
-
     names = sorted({result.name.upper() for result in (*model.results, *model.absent)})
     for prefix in prefixes:
         if not any(name.startswith(prefix) for name in names):
@@ -133,9 +129,6 @@ def _contains(problem: Problem, search: str) -> bool:
 
 def _lines(problems: Sequence[Problem]) -> Iterator[str]:
     """Yields the problems by cause and urgency. Each is one line, so that grep finds it."""
-    from pytest_k8sha.reports.fix_text import unresolved
-    from pytest_k8sha.reports.screen import cut
-
     groups: dict[tuple[str, str], list[Problem]] = {}
     for problem in problems:
         kind = problem.purpose or ("add-ons" if problem.add_on else "minor" * problem.minor)
@@ -154,8 +147,6 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
 
 
 def _gaps(model: ReportModel) -> dict[str, Any]:
-    from pytest_k8sha.reports import gaps
-
     without_verdict = (Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED)
     results = [result for verdict in without_verdict for result in model.with_verdict(verdict)]
     return {

@@ -40,13 +40,16 @@ def read(
     from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import load
-    from pytest_k8sha.reports.teams import select
 
     if not records and not DEFAULT.exists():
         raise UsageError(f"there is no run in {DEFAULT}", remedy="run `k8sha run` first, or name a run with --record")
     paths = list(dict.fromkeys(file for path in records or [DEFAULT] for file in files(path)))
     rules = options.read_exceptions(exceptions)
-    model = select(load(paths), teams, namespaces)
+    model = load(paths)
+    if teams or namespaces:
+        from pytest_k8sha.reports.teams import select
+
+        model = select(model, teams, namespaces)
     damaged_records.warn(model.digests)
     if rules:
         from pytest_k8sha.reports.exceptions import apply

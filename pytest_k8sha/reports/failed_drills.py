@@ -31,21 +31,11 @@ class FailedDrills:
                 self._ends[name] = line["time"], run, data
 
     def results(self) -> list[Result]:
-        return [
-            read(
-                Result,
-                {
-                    "title": f"The drill {name} meets its objectives",
-                    "nodeid": f"Drill {name}",
-                    "suite": "drills",
-                    "severity": "critical",
-                    "why": "What failed in a drill would also fail in a real disaster.",
-                    "verdict": Verdict.FAILED,
-                    "reason": data.get("reason"),
-                    "started": time,
-                    "run": run,
-                },
-            )
-            for name, (time, run, data) in sorted(self._ends.items())
-            if data["verdict"] == Verdict.FAILED
-        ]
+        ends = sorted(self._ends.items())
+        return [_result(name, time, run, data) for name, (time, run, data) in ends if data["verdict"] == Verdict.FAILED]
+
+
+def _result(name: str, time: str, run: str, data: dict[str, Any]) -> Result:
+    texts = {"title": f"The drill {name} meets its objectives", "nodeid": f"Drill {name}", "reason": data.get("reason")}
+    texts |= {"why": "What failed in a drill would also fail in a real disaster.", "started": time, "run": run}
+    return read(Result, {**texts, "suite": "drills", "severity": "critical", "verdict": Verdict.FAILED})

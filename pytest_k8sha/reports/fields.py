@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import MISSING, fields, is_dataclass
 from datetime import UTC, datetime
 from enum import EnumType
-from functools import cache, lru_cache, partial
+from functools import cache, lru_cache, partial, reduce
 from math import isfinite
 from types import UnionType
 from typing import Annotated, Any, Literal, TypeVar, Union, cast, get_args, get_origin
@@ -37,43 +37,34 @@ class Else:
     def __init__(self, *default: Any) -> None:
         self.default = default[0] if default else MISSING
 
-    def apply(self, inner: Reader, value: object) -> Any:
-        try:
-            return inner(value)
-        except INVALID:
-            return {**self.default} if isinstance(self.default, dict) else self.default
+    def __call__(self, _invalid: object) -> Any:
+        return {**self.default} if isinstance(self.default, dict) else self.default
 
 
-def read(cls: type[T], data: object) -> T:
+def read(cls: type[T], data: Any) -> T:
     """Builds a dataclass from JSON data, and ignores unknown keys. Raises one of `INVALID`."""
-    readers, required = _readers(cast("Any", cls))
-    values = {key: readers[key](value) for key, value in _instance(dict, data).items() if key in readers}
-    for key in required.keys() - values.keys():
-        values[key] = required[key](None)
-    return cls(**values)
+    get = _instance(dict, data).get
+    return cls(**{key: convert(get(key)) for key, convert, required in _fields(cls) if required or key in data})
 
 
 @cache
-def _readers(cls: Any) -> tuple[dict[str, Reader], dict[str, Reader]]:
-    """Returns the readers of all fields of a dataclass, and of those without a default."""
-    # Not `get_type_hints`, which also evaluates the overridden annotations of base classes.
-    scope = vars(sys.modules[cls.__module__])
-    readers = {field.name: reader(eval(str(field.type), scope)) for field in fields(cls)}  # noqa: S307 - our own source
-    required = (field.name for field in fields(cls) if field.default is field.default_factory is MISSING)
-    return readers, {name: readers[name] for name in required}
+def _fields(cls: Any) -> list[tuple[str, Reader, bool]]:
+    """Does not use `get_type_hints`, which also evaluates the overridden annotations of base classes."""
+    hints = {field: eval(str(field.type), vars(sys.modules[cls.__module__])) for field in fields(cls)}  # noqa: S307
+    return [(f.name, reader(hint), f.default is f.default_factory is MISSING) for f, hint in hints.items()]
 
 
 def reader(annotation: Any) -> Reader:
     """Returns the reader for a type."""
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Annotated:
-        inner = next(filter(callable, arguments[1:]), None) or reader(arguments[0])
-        return partial(arguments[-1].apply, inner) if isinstance(arguments[-1], Else) else inner
-    if origin is Literal:
-        return partial(one_of, {name: name for name in arguments})
+        inner = reader(arguments[0]) if isinstance(arguments[1], Else) else arguments[1]
+        return _either(inner, arguments[-1]) if isinstance(arguments[-1], Else) else inner
+    if origin is Literal or isinstance(annotation, EnumType):
+        return partial(one_of, {str(value): value for value in arguments or annotation})
     if origin in {Union, UnionType}:
-        return partial(_first, [reader(option) for option in arguments])
-    if origin is dict and arguments == (str, Any):
+        return reduce(_either, map(reader, arguments))
+    if annotation == dict[str, Any]:
         return partial(_instance, dict)
     if origin is dict:
         key, item = map(reader, arguments)
@@ -81,8 +72,6 @@ def reader(annotation: Any) -> Reader:
     if origin in {list, tuple}:
         item = reader(arguments[0])
         return lambda data: origin([v for v in map(item, _instance(_SEQUENCE, data)) if v is not MISSING])
-    if isinstance(annotation, EnumType):
-        return annotation
     if is_dataclass(annotation):
         return partial(read, cast("Any", annotation))
     return _SCALARS.get(annotation) or partial(_instance, object if annotation is Any else annotation)
@@ -101,13 +90,14 @@ def _instance(kind: Any, value: Any) -> Any:
     return value
 
 
-def _first(options: list[Reader], value: object) -> Any:
-    for option in options[:-1]:
+def _either(first: Reader, second: Reader) -> Reader:
+    def convert(value: object) -> Any:
         try:
-            return option(value)
+            return first(value)
         except INVALID:
-            continue
-    return options[-1](value)
+            return second(value)
+
+    return convert
 
 
 def _number(kind: type[float], value: Any, minimum: float = -sys.float_info.max) -> float:
@@ -116,9 +106,8 @@ def _number(kind: type[float], value: Any, minimum: float = -sys.float_info.max)
     return kind(value)
 
 
-def _pair(value: object) -> tuple[float | None, float | None]:
-    items = _instance(_SEQUENCE, value)
-    first, second = map(reader(Number), [*items, *[None] * (2 - len(items))])
+def _pair(value: Any) -> tuple[float | None, float | None]:
+    first, second = map(reader(Number), [*_instance(_SEQUENCE, value), *[None] * (2 - len(value))])
     return first, second
 
 

@@ -220,6 +220,7 @@ def _environment() -> Environment:
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
+        optimized=False,  # folding constants slows the compilation, and the templates have few
         bytecode_cache=Compiled(Settings.from_environment().cache / "templates"),
     )
     env.filters.update(

@@ -7,8 +7,6 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports import copies, fix_text
-from pytest_k8sha.reports.availability import section
-from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import advice, headline
 from pytest_k8sha.reports.problems import Problem, problems, todo_list
@@ -28,6 +26,9 @@ def as_json(
 
     Includes the changes since ``earlier`` and the findings that ``exceptions`` accept, if given.
     """
+    from pytest_k8sha.reports.availability import section
+    from pytest_k8sha.reports.compare import compare
+
     changed = asdict(compare(model, earlier)) if earlier else None
     available = section(model.results)
     summary = headline(model)

@@ -18,9 +18,9 @@ from typing import Annotated, Any
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
-from pytest_k8sha.reports import copies, owners, teams
+from pytest_k8sha.reports import copies, owners
 from pytest_k8sha.reports.failed_drills import FailedDrills
-from pytest_k8sha.reports.fields import Else, moment, read, reader
+from pytest_k8sha.reports.fields import Else, Words, moment, read, reader
 from pytest_k8sha.reports.model import (
     ClusterView,
     Digest,
@@ -34,6 +34,7 @@ from pytest_k8sha.reports.model import (
 from pytest_k8sha.rules.system_checks import omitted
 
 _PATCHES = reader(Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})])
+_text = reader(Words)
 _EARLIEST = datetime.min.replace(tzinfo=UTC)
 _NAMESPACE_OPTION = re.compile(r"--k8sha-namespace[= ](\S+)")
 
@@ -182,7 +183,9 @@ class _Merger:
         model.failed_drills, model.patches = self.drills.results(), self.patches
         selections = list(dict.fromkeys(result.selection for result in results))
         if len(selections) == 1 and selections[0]:
-            return teams.narrow(model, selections[0])
+            from pytest_k8sha.reports.teams import narrow
+
+            return narrow(model, selections[0])
         model.notes += [f"Some results are filtered to {selection}." for selection in selections if selection]
         return model
 
@@ -215,7 +218,3 @@ def recorded_result(data: dict[str, Any], time: str, run: str) -> Result:
     result.on_copy |= result.check.startswith(copies.REHEARSALS)
     result.started = result.started or time
     return result
-
-
-def _text(value: object) -> str:
-    return "" if value is None else str(value)

@@ -10,7 +10,6 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import damage_warning
 from pytest_k8sha.reports import copies, missing_rights, skipped
-from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.labels import first_seen, headline, judged, listed, plural, unjudged_critical
 from pytest_k8sha.reports.model import ClusterView, ReportModel, Result, severity_rank
 
@@ -114,6 +113,8 @@ def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
 
 def changes(model: ReportModel, earlier: ReportModel, n: int = 5) -> list[str]:
     """Lists the changes since an ``earlier`` report, with up to ``n`` lines of each kind."""
+    from pytest_k8sha.reports.compare import compare
+
     comparison = compare(model, earlier)
     verdicts = f"{plural(len(comparison.worse), 'verdict')} worse, {len(comparison.better)} better"
     figures = f"{plural(len(comparison.figures_worse), 'measurement')} worse beyond the error bars"

@@ -14,7 +14,6 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import copies, fix_text, gaps, missing_rights, summary
-from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.fix_plan import Target, can_be_printed
 from pytest_k8sha.reports.labels import headline, judged, listed, plural
 from pytest_k8sha.reports.problems import TodoItem, problems, todo_list
@@ -283,6 +282,8 @@ class Overview:
     def _changes(self) -> Iterator[Part]:
         if self.earlier is None:
             return
+        from pytest_k8sha.reports.compare import compare
+
         comparison = compare(self.model, self.earlier)
         new = comparison.findings_new
         counts = [f"{plural(len(new), 'finding')} new", f"{len(comparison.findings_gone):,} resolved"]

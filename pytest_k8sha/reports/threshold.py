@@ -7,11 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.capabilities import UNKNOWN
 from pytest_k8sha.core.model import Severity, Verdict
-from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
-from pytest_k8sha.reports.teams import comparable
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions
@@ -64,6 +62,9 @@ def _new(model: ReportModel, earlier: ReportModel | None, exceptions: Exceptions
     findings = {offender.id for offender in offenders(model) if not offender.accepted}
     before: dict[tuple[str, str, str], Result] = {}
     if earlier is not None and earlier.verified:
+        from pytest_k8sha.reports.compare import compare
+        from pytest_k8sha.reports.teams import comparable
+
         changes = compare(model, earlier)
         findings = {offender.id for offender in changes.findings_new}
         results = comparable(earlier, model).results

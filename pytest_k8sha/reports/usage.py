@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Annotated, Any
+
+from pytest_k8sha.reports.fields import Else, Finite, reader
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
@@ -17,6 +19,7 @@ BARS_SHOWN = 200
 TENANTS_SHOWN = 200
 STATES = {"ok": "passed", "warning": "inconclusive", "full": "failed"}
 """The style of a bar for each recorded state."""
+_number = reader(Annotated[Finite, Else(0.0)])
 
 
 @dataclass(frozen=True)
@@ -96,8 +99,3 @@ def _accounts(rows: Iterable[Mapping[str, Any]]) -> list[Account]:
     for account in by_tenant.values():
         account.width = round(account.total / most * 1000) if most else 0
     return sorted(by_tenant.values(), key=lambda account: (-account.total, account.tenant))
-
-
-def _number(value: object) -> float:
-    """Returns a recorded number, or 0 if the value is not a number."""
-    return float(value) if isinstance(value, (int, float)) and not isinstance(value, bool) else 0.0

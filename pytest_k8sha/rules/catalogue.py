@@ -100,24 +100,11 @@ class CheckSpec:
         return SUITES.get(prefix, prefix.lower())
 
     def as_dict(self) -> dict[str, Any]:
-        return {
-            "id": self.id,
-            "title": self.title,
-            "suite": self.suite,
-            "severity": str(self.severity),
-            "impact": str(self.impact),
-            "why": self.why,
-            "remedy": self.remedy,
-            "controls": list(self.controls),
-            "requires": list(self.requires),
-            "clusters": self.clusters,
-            "promises": list(self.promises),
-            "causes": [cause.as_dict() for cause in self.causes],
-            "reads": list(self.reads),
-            "on_copy": self.on_copy,
-            "on_manifests": self.on_manifests is not None,
-            "needs_cluster": self.needs_cluster,
-        }
+        fields = {key: list(value) if isinstance(value, tuple) else value for key, value in vars(self).items()}
+        del fields["fixtures"]
+        fields |= {"severity": str(self.severity), "impact": str(self.impact), "on_manifests": bool(self.on_manifests)}
+        fields["causes"] = [cause.as_dict() for cause in self.causes]
+        return {"id": self.id, "title": self.title, "suite": self.suite, **fields}
 
 
 def check(

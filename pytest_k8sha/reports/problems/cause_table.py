@@ -66,7 +66,7 @@ class Cause(NamedTuple):
     never_minor: bool = False
     refused: bool = False
     stops: dict[str, str] = {}  # noqa: RUF012
-    purpose: Annotated[Purpose | None, partial(one_of, {str(kind): kind for kind in Purpose})] = None
+    purpose: Annotated[Purpose | None, reader(Purpose)] = None
 
 
 _READERS = {key: reader(hint) for key, hint in get_type_hints(Cause, include_extras=True).items()}
