@@ -175,12 +175,12 @@ def _validate(tables: Mapping[str, Any], earlier_errors: Sequence[str]) -> tuple
                 f"{name}: a name has only lower-case letters, digits and hyphens, does not start with "
                 f"{FALLBACK_PREFIX}, and does not look like the id of a check or a problem"
             )
-        given, values = {**table, "name": name} if isinstance(table, dict) else {"name": name}, {}
-        errors += [f"{name}.{key}: is required" for key in _REQUIRED if key not in given]
-        errors += [f"{name}.{key}: is not one of {', '.join(_READERS)}" for key in given if key not in _READERS]
-        for key in filter(_READERS.__contains__, given):
+        entries, values = {**table, "name": name} if isinstance(table, dict) else {"name": name}, {}
+        errors += [f"{name}.{key}: is required" for key in _REQUIRED if key not in entries]
+        errors += [f"{name}.{key}: is not one of {', '.join(_READERS)}" for key in entries if key not in _READERS]
+        for key in filter(_READERS.__contains__, entries):
             try:
-                values[key] = _READERS[key](given[key])
+                values[key] = _READERS[key](entries[key])
             except INVALID as error:
                 errors.append(f"{name}.{key}: {error}")
         if all(key in values for key in _REQUIRED):
