@@ -62,7 +62,7 @@ def installed(site: Path) -> Iterator[Path]:
 
 
 def _clear_caches() -> None:
-    for function in (registry.systems, registry._load, rules.rule_of):
+    for function in (registry._entry_points, registry.systems, registry._load, rules.rule_of):
         function.cache_clear()
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.core.registry import systems
+from pytest_k8sha.core.registry import has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.check_index import bundled_checks
@@ -47,7 +47,7 @@ def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None
 
 def index() -> dict[str, Any] | None:
     """Returns the content of `INDEX`, or None if a third-party system can add to it."""
-    return json.loads(INDEX.read_bytes()) if all(system.built_in for system in systems()) else None
+    return None if has_third_party_systems() else json.loads(INDEX.read_bytes())
 
 
 def read(folders: tuple[Path, ...] = ()) -> Catalogue:

@@ -150,8 +150,7 @@ def show(result: Overview) -> None:
     """Prints the table, the permissions of each context, and the problems."""
     from pytest_k8sha.core import clock
     from pytest_k8sha.core.model import Verdict
-    from pytest_k8sha.disaster_recovery.multicluster import table
-    from pytest_k8sha.disaster_recovery.multicluster.table import VERBS
+    from pytest_k8sha.disaster_recovery.multicluster import VERBS, table
 
     columns = ["cluster", "state", *table.COLUMNS]
     console.table(columns, [[row[column] for column in columns] for row in table.rows(result, clock.epoch())])

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, FRAME, NAME, RIGHTS, VERBS
+from pytest_k8sha.disaster_recovery.multicluster import VERBS
+from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, FRAME, NAME, RIGHTS
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result

@@ -1,1 +1,4 @@
 """Compares clusters: their status, their drift, and how a change propagates."""
+
+VERBS = ("get", "list", "create", "update", "delete")
+"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""

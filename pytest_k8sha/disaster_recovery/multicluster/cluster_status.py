@@ -20,7 +20,7 @@ from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
-from pytest_k8sha.disaster_recovery.multicluster.table import VERBS
+from pytest_k8sha.disaster_recovery.multicluster import VERBS
 from pytest_k8sha.faults.probes import tls_handshake
 from pytest_k8sha.faults.probes.control_plane import age, parse_health
 from pytest_k8sha.rules.tenancy.access import Pair, Rule

@@ -16,8 +16,6 @@ NAME = "fleet"
 RIGHTS = "rights"
 """The name of the table of each context's permissions."""
 
-VERBS = ("get", "list", "create", "update", "delete")
-"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""
 
 FRAME = ("cluster", "state", "remarks")
 """The columns that have their own formatting."""

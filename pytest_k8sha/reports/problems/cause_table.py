@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple, get_type_
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.model import Purpose
-from pytest_k8sha.core.registry import System, systems
+from pytest_k8sha.core.registry import System, has_third_party_systems, systems
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.fields import INVALID, one_of, reader
 from pytest_k8sha.reports.problems.model import Consequence
@@ -193,7 +193,7 @@ def cause_table() -> CauseTable:
 
     Invalid causes of a third-party system are logged and ignored: they must not cost a finished run its report.
     """
-    return _cause_table(systems())
+    return _cause_table(systems() if has_third_party_systems() else ())
 
 
 def cause_named(name: str) -> Cause | None:

@@ -41,7 +41,9 @@ def imported(program: str, *arguments: str) -> set[str]:
     ids=lambda arguments: arguments[0],
 )
 def test_a_command_imports_no_check_and_no_large_library(arguments: list[str]) -> None:
-    assert not imported(PROGRAM, *arguments) & {*LARGE, "yaml", "jinja2", "pytest_k8sha.reports.compare"}
+    modules = imported(PROGRAM, *arguments)
+    assert not modules & {*LARGE, "yaml", "jinja2", "pytest_k8sha.reports.compare"}
+    assert ("pytest_k8sha.systems" in modules) == (arguments[0] == "rbac")
 
 
 def test_the_page_and_the_summary_need_no_client_and_no_pydantic() -> None:

@@ -310,6 +310,7 @@ def test_a_third_party_adds_causes_and_cannot_break_a_report(
     monkeypatch.syspath_prepend(tmp_path)
     installed = (*systems(), System("Cups", package.name))
     monkeypatch.setattr(cause_table, "systems", lambda: installed)
+    monkeypatch.setattr(cause_table, "has_third_party_systems", lambda: True)
     (problem,) = problems(model_of(failed("AVL-CUP-001", finding("Cup a/b"))))
     assert problem.cause == expected
     assert ("ignores the causes of the system Cups" in caplog.text) == (name != expected)
