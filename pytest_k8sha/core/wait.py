@@ -89,6 +89,17 @@ def eventually(
         raise error.with_traceback(None)  # noqa: B904 - the library's frames are noise
 
 
+def wait_at_most(
+    condition: Callable[[], object], *, what: str = "", timeout: float, interval: float = 0.1, growth: float = 1.5
+) -> bool:
+    """Like `eventually`, where a timeout is a result and not an error. Returns whether the condition became true."""
+    try:
+        eventually(condition, what=what, timeout=timeout, interval=interval, growth=growth)
+    except WaitTimeout:
+        return False
+    return True
+
+
 def await_no_problem(problem: Callable[[], str], *, goal: str, timeout: float, interval: float = 0.1) -> None:
     """Like `eventually`, for a function that says what is still wrong, and returns an empty string when nothing is."""
     eventually(problem, what=goal, timeout=timeout, interval=interval, accept=lambda text: not text, describe=str)

@@ -99,14 +99,11 @@ def temporary_object(
     try:
         yield name
     finally:
-        try:
+        with ApiError.suppress(404):
             kind = resource.kind
             if (kind.group, kind.plural) in volume_cleanup.MADE:
                 volume_cleanup.release(resource.client, kind.group, kind.plural, resource.get(name, namespace))
             resource.delete(name, namespace, grace=grace)
-        except ApiError as error:
-            if error.status != 404:
-                raise
 
 
 @contextmanager

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from bisect import bisect
 from collections.abc import Callable
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import groupby, pairwise
@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.operators import await_primary, primary_of, read_table
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
@@ -157,8 +157,7 @@ class ConcurrentWrites:
                 any(a.invoked > since and _answered(a) for a in member.attempts()) for member in self.members
             )
 
-        with suppress(WaitTimeout):
-            eventually(all_answered, what="every member has responded", timeout=within)
+        wait_at_most(all_answered, what="every member has responded", timeout=within)
 
     def resumed(self, since: float, *, elsewhere: bool, began: float | None = None) -> AcknowledgedWrite | None:
         """Returns the first write that was acknowledged after a fault whose injection lasted from ``began`` to

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from operator import not_
 from typing import TYPE_CHECKING
@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.core.wait import eventually, parallel_map
+from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases import faults
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import SETTLE_TIMEOUT, ConcurrentWrites, Overlap
 from pytest_k8sha.disaster_recovery.databases.database import SplitBrain
@@ -211,8 +211,7 @@ def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
     if case.action in faults.PARTITIONS:
         _hold_partition(case, threshold, verified)
         return
-    with suppress(WaitTimeout):
-        eventually(case.look, what=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
+    wait_at_most(case.look, what=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
 
 
 def _hold_partition(case: Case, threshold: TrialThreshold, verified: float) -> None:

@@ -13,9 +13,9 @@ from pytest_k8sha.clusters import undo
 from pytest_k8sha.clusters.kube.objects import controller, is_serving, labels_of, name_of
 from pytest_k8sha.clusters.undo_names import TABLES
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError, WaitTimeout
+from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually, parallel_map
+from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.database import primary_of
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.faults.probes.stores import TIMEOUT, SqlRefused
@@ -265,8 +265,7 @@ class PodDatabase:
                 except K8shaError as error:
                     raise AssertionError(str(error)) from error  # the table has not arrived, or the server is starting
 
-            with suppress(WaitTimeout):
-                eventually(has_record, what=replica, timeout=max(deadline.left, 0.1))
+            if wait_at_most(has_record, what=replica, timeout=max(deadline.left, 0.1)):
                 return ""
             pod = self.cluster.resource("v1", "Pod").find(replica, self.namespace)
             try:

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, controller, labels_of, name_of
-from pytest_k8sha.core.errors import WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -80,8 +78,7 @@ def await_write_services(database: PodDatabase, primaries: Callable[[], Collecti
         problems.update({service.name: service.problem(current, current) for service in services if current})
         return not any(problems.values())
 
-    with suppress(WaitTimeout):
-        eventually(all_correct, what="the Services lead to the primary", timeout=SERVICE_TIMEOUT, interval=1.0)
+    wait_at_most(all_correct, what="the Services lead to the primary", timeout=SERVICE_TIMEOUT, interval=1.0)
     return problems
 
 

@@ -145,11 +145,8 @@ class ClusterLock:
         recovering."""
 
         def removed() -> bool:
-            try:
+            with ApiError.suppress(404, 409):  # already deleted, or replaced by another run
                 self._cluster.resource("coordination.k8s.io/v1", "Lease").delete(NAME, NAMESPACE, uid=self._uid)
-            except ApiError as error:
-                if error.status not in {404, 409}:  # already deleted, or replaced by another run
-                    raise
             return True
 
         eventually(removed, what=f"the lock {NAMESPACE}/{NAME} is removed", timeout=_RELEASE_TIMEOUT)

@@ -8,7 +8,7 @@ import os
 import sys
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import count, pairwise
 from pathlib import Path
@@ -18,7 +18,7 @@ from pytest_k8sha.core import clock, processes, temporary
 from pytest_k8sha.core.errors import Inconclusive, StartFailed, UsageError, WaitTimeout
 from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes.objective import FASTEST, Objective
 from pytest_k8sha.faults.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample, SampleFile, completed
@@ -184,8 +184,7 @@ class Probe:
             sent = completed(samples, first=min((sample.k for sample in samples), default=0))
             return len(sent) >= MIN_REQUESTS and all(sample.ok for sample in sent[-WINDOW:])
 
-        with suppress(WaitTimeout):
-            eventually(error_free, what=f"the baseline of {self.target.name}", timeout=timeout, growth=1.0)
+        wait_at_most(error_free, what=f"the baseline of {self.target.name}", timeout=timeout, growth=1.0)
 
     def await_recovery(self, timeout: float = 60.0) -> None:
         """Waits until the service has recovered from the last fault: no errors for `STEADY_SECONDS`, or for the time

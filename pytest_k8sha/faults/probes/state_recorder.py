@@ -7,14 +7,13 @@ omitted, which widens these bounds.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.transition import ObservedTransition
 from pytest_k8sha.rules.workloads.model import Workload, is_ready
@@ -151,10 +150,10 @@ class StateRecorder(Poller):
             eventually(is_met, what=what, timeout=timeout, interval=interval, growth=1.0)
         except WaitTimeout:
             ended = clock.now()
-            with suppress(WaitTimeout):  # the bounds then show how long the cluster was observed
-                eventually(
-                    lambda: self.last.asked >= ended, what="a final poll", timeout=FINAL_POLL_TIMEOUT, interval=interval
-                )
+            # After a timeout, the bounds show how long the cluster was observed.
+            wait_at_most(
+                lambda: self.last.asked >= ended, what="a final poll", timeout=FINAL_POLL_TIMEOUT, interval=interval
+            )
             return False
         return True
 

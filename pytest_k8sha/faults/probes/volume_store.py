@@ -141,12 +141,9 @@ def volume_store(
     finally:
         store.close()
         replica_sets.delete(store.name, namespace, missing_ok=True)
-        try:
+        with ApiError.suppress(404):
             volume_cleanup.release(cluster.client, "", "persistentvolumeclaims", store.claim())
             claims.delete(store.name, namespace)
-        except ApiError as error:
-            if error.status != 404:
-                raise
 
 
 def _affinity(operator: str, node: str) -> Object:

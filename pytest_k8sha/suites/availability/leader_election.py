@@ -14,7 +14,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.spec import order
@@ -265,13 +265,12 @@ def freeze_leaders(cluster: Cluster, judge: Judge, namespace: str, leaders: list
 def _judge_return(cluster: Cluster, judge: Judge, leader: LeaderChange, process: str, resumed_at: float) -> None:
     """Checks that the old leader exits. It does so after client-go's renew deadline of 10 s; until then two instances
     are active."""
-    with suppress(WaitTimeout):
-        eventually(
-            lambda: cluster.faults.instance(leader.name, leader.member) != process,
-            timeout=leader.allowed,
-            interval=_POLL_INTERVAL,
-            growth=1.0,
-        )
+    wait_at_most(
+        lambda: cluster.faults.instance(leader.name, leader.member) != process,
+        timeout=leader.allowed,
+        interval=_POLL_INTERVAL,
+        growth=1.0,
+    )
     restarted = cluster.faults.instance(leader.name, leader.member) != process
     judge.that(
         restarted,
@@ -333,8 +332,7 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
         return all(leader.after for leader in leaders)
 
     timeout = max(leader.allowed for leader in leaders) + _WAIT_MARGIN
-    with suppress(WaitTimeout):
-        eventually(all_replaced, what="other instances take over", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(all_replaced, what="other instances take over", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
 
 def _judge(judge: Judge, leader: LeaderChange) -> None:

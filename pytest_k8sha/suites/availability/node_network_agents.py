@@ -9,7 +9,7 @@ this node and on another node also connect to each other through Services.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -18,7 +18,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
@@ -250,9 +250,7 @@ def _deny_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, pr
         last = max(s.sent for s in samples if s.ok)
         return any(s.outcome is Outcome.TIMEOUT and s.sent > last + ENFORCED_AFTER for s in samples)
 
-    try:
-        eventually(enforced, what="the NetworkPolicy is enforced", timeout=POLICY_TIMEOUT, interval=0.2, growth=1.0)
-    except WaitTimeout:
+    if not wait_at_most(enforced, what="the NetworkPolicy is enforced", timeout=POLICY_TIMEOUT, interval=0.2, growth=1):
         return None
     return clock.now()
 
@@ -262,10 +260,8 @@ def _allow_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, p
     the time of the deletion."""
     removed_at = clock.now()
     cluster.resource("networking.k8s.io/v1", "NetworkPolicy").delete(target_pod.labels[LABEL], namespace)
-    with suppress(WaitTimeout):  # the samples record the failure
-        eventually(
-            lambda: any(s.ok and s.sent > removed_at for s in probe.samples()), timeout=POLICY_TIMEOUT, growth=1.0
-        )
+    # After a timeout, the samples record the failure.
+    wait_at_most(lambda: any(s.ok and s.sent > removed_at for s in probe.samples()), timeout=POLICY_TIMEOUT, growth=1.0)
     return removed_at
 
 

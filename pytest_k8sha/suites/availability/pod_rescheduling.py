@@ -15,7 +15,7 @@ from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes import canary
@@ -181,8 +181,7 @@ def _await_replicas(cluster: Cluster, inventory: Inventory, lost: list[Workload]
         inventory.replica_sets = cluster.resource("apps/v1", "ReplicaSet").list()
         return all(sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas for workload in lost)
 
-    with suppress(WaitTimeout):
-        eventually(all_ready, what="all replicas are ready again", timeout=READY_TIMEOUT, interval=_POLL_INTERVAL)
+    wait_at_most(all_ready, what="all replicas are ready again", timeout=READY_TIMEOUT, interval=_POLL_INTERVAL)
     cluster.snapshot.forget()
 
 
@@ -282,9 +281,8 @@ class _Loss:
                 self._poll_pods(workloads)
             return done()
 
-        with suppress(WaitTimeout):
-            condition = f"the pods of {self.place} are evicted after their tolerationSeconds, and replaced"
-            eventually(poll, what=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+        condition = f"the pods of {self.place} are evicted after their tolerationSeconds, and replaced"
+        wait_at_most(poll, what=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
     def _poll_pods(self, workloads: list[AffectedWorkload]) -> None:
         requested = clock.now() - self.begun

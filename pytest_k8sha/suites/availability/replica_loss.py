@@ -7,13 +7,12 @@ would then show nothing, so the check stops each pod in turn.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import ref_of
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
@@ -133,14 +132,14 @@ def _lose(
         pods = [sequence.pods[turn] for sequence, _ in running]
         removal = Experiment(cluster, loss.order(pods, threshold), PodsEngine(cluster))
         with measurement.during(f"a replica is lost ({loss.action})", removal.judged(judge)) as live:
-            with suppress(WaitTimeout):  # the experiment reports it if the steady state does not return
-                eventually(
-                    lambda: all(sequence.whole(cluster, turn + 1) for sequence, _ in running),
-                    what="every Service has its replicas again",
-                    timeout=threshold.within,
-                    interval=0.3,
-                    growth=1.0,
-                )
+            # The experiment reports it if the steady state does not return.
+            wait_at_most(
+                lambda: all(sequence.whole(cluster, turn + 1) for sequence, _ in running),
+                what="every Service has its replicas again",
+                timeout=threshold.within,
+                interval=0.3,
+                growth=1.0,
+            )
             live.hold(loss.watched)
         measurement.await_recovery(threshold.within)
     hit = {target.uid for target in removal.report.targets}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
@@ -12,9 +12,9 @@ from pytest_k8sha.clusters import undo
 from pytest_k8sha.clusters.undo import Undo
 from pytest_k8sha.clusters.undo_names import IMAGES
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError, WaitTimeout
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.rules.workloads.images import REASONS
 from pytest_k8sha.rules.workloads.model import Workload
@@ -158,8 +158,8 @@ class RolloutManager:
                         rollout.ended = clock.now()
             return all(rollout.ended is not None for rollout in waiting)
 
-        with suppress(WaitTimeout):  # each rollout records why it is incomplete
-            eventually(complete, what="the rollouts are complete", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+        # After a timeout, each rollout records why it is incomplete.
+        wait_at_most(complete, what="the rollouts are complete", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
     def _path(self, workload: Workload) -> str:
         return self._cluster.resource("apps/v1", workload.kind).kind.path(workload.namespace, workload.name)

@@ -6,15 +6,14 @@ An autoscaler without metrics does nothing, and only its *ScalingActive* conditi
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.faults.probes.transition import ObservedTransition
@@ -212,8 +211,8 @@ def _poll_until(
         reached = [condition(autoscaler) for autoscaler in autoscalers]
         return all(reached)
 
-    with suppress(WaitTimeout):  # each autoscaler is reported individually
-        eventually(poll, what="the autoscalers have scaled", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+    # After a timeout, each autoscaler is reported individually.
+    wait_at_most(poll, what="the autoscalers have scaled", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
 
 def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *, so: bool) -> bool:

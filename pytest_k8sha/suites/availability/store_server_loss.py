@@ -7,16 +7,16 @@ object may ever be lost.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.ledger_reader import LedgerReader
@@ -154,10 +154,8 @@ class ServerLossTrial:
         def is_steady() -> bool:
             return all(Outage(self._samples[operation]()).recovery_of(fault).bounded for operation in operations)
 
-        with suppress(WaitTimeout):
-            timeout = self._limit + REQUEST_TIMEOUT
-            return eventually(is_steady, what="requests succeed", timeout=timeout, interval=0.5, growth=1.0)
-        return False
+        timeout = self._limit + REQUEST_TIMEOUT
+        return wait_at_most(is_steady, what="requests succeed", timeout=timeout, interval=0.5, growth=1.0)
 
     def _verify(self, phase: str) -> None:
         """Compares the hash of each acknowledged object."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,7 +19,7 @@ from pytest_k8sha.clusters.kube.objects import is_ready, is_serving, name_of, va
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos import out_of_service
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes import failure_domains, thresholds
@@ -193,14 +193,13 @@ def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: f
         fault, noticed = Fault(f"{node} is powered off", *experiment.report.injected), clock.now()
 
         def wait(seconds: float) -> None:
-            with suppress(WaitTimeout):
-                eventually(
-                    lambda: all(case.recovery(fault).bounded for case in cases),
-                    what="the volumes accept writes on another node",
-                    timeout=max(seconds, 0.1),
-                    interval=0.5,
-                    growth=1.0,
-                )
+            wait_at_most(
+                lambda: all(case.recovery(fault).bounded for case in cases),
+                what="the volumes accept writes on another node",
+                timeout=max(seconds, 0.1),
+                interval=0.5,
+                growth=1.0,
+            )
 
         wait(DETACH_WAIT)
         attached = _attached_volumes(cluster, node)

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Mapping
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually, parallel_map
+from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.transition import ObservedTransition
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -177,6 +176,5 @@ def _await_bound(cluster: Cluster, claim: Object, within: float) -> ObservedTran
         return bound.hi is not None or requested > within  # a verdict needs one read after the time limit
 
     goal = f"claim {meta['name']} is bound"
-    with suppress(WaitTimeout):
-        eventually(poll, what=goal, timeout=within + _WAIT_MARGIN, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(poll, what=goal, timeout=within + _WAIT_MARGIN, interval=_POLL_INTERVAL, growth=1.0)
     return bound

@@ -7,6 +7,7 @@ A killed controller keeps its Lease, and its successor waits 15 s from its own s
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
@@ -49,30 +50,22 @@ def release_stale_lease(cluster: Cluster) -> str:
     if leadership.lease is not None and has_ended(leadership.lease, install.controllers(cluster, leadership.namespace)):
         version = leadership.lease["metadata"]["resourceVersion"]  # conflicts if the Lease has changed since
         body = {"metadata": {"resourceVersion": version}, "spec": {"holderIdentity": None}}
-        try:
+        with ApiError.suppress(403, 404, 409):  # after a refusal, wait for the Lease to expire
             _leases(cluster).patch(LEASE, body, leadership.namespace)
-        except ApiError as error:
-            if error.status not in {403, 404, 409}:  # otherwise, wait for the Lease to expire
-                raise
     return leadership.why
 
 
 def leading_since(cluster: Cluster) -> datetime | None:
     """Returns when the current controller became active, or None if that is unknown. Raises as `inactive_reason`
     does."""
-    try:
+    with suppress(NotEvaluated), ApiError.suppress(403):
         installation = install.find(cluster)
         if not installation.elects:
             return max(_starts(install.controllers(cluster, installation.namespace)), default=None)
         lease = _leases(cluster).find(LEASE, installation.namespace) or {}
-    except NotEvaluated:
-        return None
-    except ApiError as error:
-        if error.status != 403:
-            raise
-        return None
-    acquired = (lease.get("spec") or {}).get("acquireTime")
-    return datetime.fromisoformat(acquired) if acquired else None
+        acquired = (lease.get("spec") or {}).get("acquireTime")
+        return datetime.fromisoformat(acquired) if acquired else None
+    return None
 
 
 def _starts(pods: Iterable[Mapping[str, Any]]) -> Iterator[datetime]:

@@ -149,11 +149,8 @@ def without_computed_endpoints(objects: Mapping[Key, Object]) -> dict[Key, Objec
 def _listed(cluster: Cluster, kind: Kind) -> list[Object]:
     """Returns the objects of a kind, or none if its definition was deleted after discovery."""
     client = cluster.client
-    try:
+    with ApiError.suppress(404):
         return Resource(client, kind).list()
-    except ApiError as error:
-        if error.status != 404:
-            raise
     client.discovery.forget()
     return Resource(client, kind).list() if client.discovery.by_plural(kind.group, kind.plural) else []
 

@@ -209,11 +209,8 @@ def evict(client: Client, name: str, namespace: str, *, uid: str = "") -> None:
     options: Object = {"preconditions": {"uid": uid}} if uid else {}
     metadata = {"name": name, "namespace": namespace}
     body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options}
-    try:
+    with ApiError.suppress(404, 409):  # already deleted, or replaced by a pod with the same name
         client.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", body=body)
-    except ApiError as error:
-        if error.status not in {404, 409}:  # already deleted, or replaced by a pod with the same name
-            raise
 
 
 def _status(pod: Object, container: str) -> Object | None:

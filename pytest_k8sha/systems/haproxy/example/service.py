@@ -74,12 +74,9 @@ class ConfigMapRecords:
                 raise
 
     def get(self, name: str) -> str | None:
-        try:
+        with ApiError.suppress(404):
             return str(self._client.request("GET", f"{self._path}/{name}", timeout=self._timeout)["data"]["text"])
-        except ApiError as error:
-            if error.status == 404:
-                return None
-            raise
+        return None
 
     def all(self, book: str = "") -> dict[str, str]:
         query = {"labelSelector": f"{BOOK}={book}" if book else BOOK}
@@ -87,11 +84,8 @@ class ConfigMapRecords:
         return {item["metadata"]["name"]: item["data"]["text"] for item in config_maps}
 
     def drop(self, name: str) -> None:
-        try:
+        with ApiError.suppress(404):
             self._client.request("DELETE", f"{self._path}/{name}", timeout=self._timeout)
-        except ApiError as error:
-            if error.status != 404:
-                raise
 
     def clear(self, book: str) -> None:
         self._client.request("DELETE", self._path, query={"labelSelector": f"{BOOK}={book}"})
