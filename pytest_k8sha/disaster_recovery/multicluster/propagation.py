@@ -46,6 +46,10 @@ RESPONSE_GRACE = 10.0
 FIRST_POLL_INTERVAL = 0.05
 """Seconds between the first polls. The interval grows to half a second, which keeps the relative error small."""
 
+_check = partial(
+    check, impact="exercise", controls=CHANGE_CONTROLS, clusters=2, causes=[Cause("changes-not-propagated")]
+)
+
 
 @dataclass(frozen=True)
 class Arrival:
@@ -271,32 +275,24 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
 # --- checks ----------------------------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "FLT-PRO-004",
     "A deleted object is gone from every cluster within five minutes",
     severity="medium",
-    impact="exercise",
     why="An object that is left behind keeps serving and costs money.",
     remedy="Delete it in the cluster that the finding names, and find out why its agent did not.",
-    controls=CHANGE_CONTROLS,
-    clusters=2,
-    causes=[Cause("changes-not-propagated")],
 )
 def check_removal(course: PropagationResult, judge: Judge) -> None:
     judge_arrival(judge, course, ["removal"])
 
 
-@check(
+@_check(
     "FLT-PRO-001",
     "A change reaches every cluster within five minutes",
     severity="high",
-    impact="exercise",
     why="Until then, a failover sends users to an old version. A cluster that is skipped keeps that version "
     "indefinitely.",
     remedy="Read the status that the engine reports for the cluster that the finding names, and check its agent there.",
-    controls=CHANGE_CONTROLS,
-    clusters=2,
-    causes=[Cause("changes-not-propagated")],
 )
 def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")) -> None:
     """Checks that each round reached each cluster within the limit, as observed in that cluster."""
@@ -327,16 +323,12 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
                     judge.unsure(subject, arrival.problem or description)
 
 
-@check(
+@_check(
     "FLT-PRO-002",
     "Every cluster has exactly the objects that are declared for it",
     severity="high",
-    impact="exercise",
     why="A cluster with the wrong number of replicas, or with a partially applied change, fails under load.",
     remedy="Compare the override or the placement of the engine with the object in the cluster that the finding names.",
-    controls=CHANGE_CONTROLS,
-    clusters=2,
-    causes=[Cause("changes-not-propagated")],
 )
 def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     """Checks that the clusters are identical except for their overrides, and that those have the declared values."""
@@ -358,16 +350,12 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
         )
 
 
-@check(
+@_check(
     "FLT-PRO-003",
     "No controller reverts a change that has reached a cluster",
     severity="high",
-    impact="exercise",
     why="Two controllers that manage the same field undo each other's changes, often unnoticed.",
     remedy="The managedFields of the object name the last writer; let only one of the controllers manage the object.",
-    controls=CHANGE_CONTROLS,
-    clusters=2,
-    causes=[Cause("changes-not-propagated")],
 )
 def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
     """Checks that no change was reverted after it arrived."""

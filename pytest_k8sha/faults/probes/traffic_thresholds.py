@@ -25,10 +25,13 @@ class TrialThreshold:
         return Objective.parse(self.objective_text)
 
 
+Thresholds = Mapping[str, TrialThreshold]
+"""The threshold of each trial, by its name."""
+
 NO_ERRORS = "error_rate <= 0%"
 BRIEF_OUTAGE = "longest <= 5s, recovery <= 10s"
 
-DEFAULTS: Mapping[str, TrialThreshold] = {
+DEFAULTS: Thresholds = {
     "calm": TrialThreshold(
         "availability >= 90%",
         60.0,

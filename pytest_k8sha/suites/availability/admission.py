@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.webhooks import Hook
 
@@ -110,9 +110,7 @@ def _copy(kind: Kind, obj: Object) -> Object:
     requires=["nodes:real"],
     causes=[Cause("webhook-blocks-writes")],
 )
-def check_replica_loss(
-    cluster: Cluster, namespaces: list[str], demands: Mapping[str, TrialThreshold], judge: Judge
-) -> None:
+def check_replica_loss(cluster: Cluster, namespaces: list[str], demands: Thresholds, judge: Judge) -> None:
     lose_replica(cluster, judge, demands["webhook"], namespaces)
 
 

@@ -6,7 +6,6 @@ reach the Service.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -24,7 +23,7 @@ from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
@@ -52,7 +51,7 @@ NOT_PROBED = (
     requires=["nodes:real"],
     causes=[Cause("service-fails-requests", "broken", "{object} {fails|fail} requests without any fault")],
 )
-def check_services(cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
+def check_services(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     probe_services(cluster, judge, present, demands["calm"])
 
 

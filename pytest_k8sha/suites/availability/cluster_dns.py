@@ -7,7 +7,7 @@ Service. Each query is sent once, whereas a resolver in a pod makes two attempts
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.fix import Fix
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 
 
@@ -196,7 +196,7 @@ def dns_probe(
     requires=["nodes:real"],
     causes=[Cause("dns-not-redundant")],
 )
-def check_pod_loss(cluster: Cluster, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
+def check_pod_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
     lose_pod(cluster, judge, demands["names"])
 
 
@@ -237,7 +237,7 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("dns-not-redundant")],
 )
-def check_node_loss(cluster: Cluster, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
+def check_node_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
     lose_node(cluster, judge, demands["names-node"])
 
 

@@ -27,7 +27,7 @@ from pytest_k8sha.suites.availability.pod_loss import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
@@ -114,9 +114,7 @@ def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
     requires=["nodes:real"],
     causes=[Cause("data-lost-with-pod", "maintenance", "{object} did not get the data back after a pod was replaced")],
 )
-def check_data_persistence(
-    cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
-) -> None:
+def check_data_persistence(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     check_data_after_restart(cluster, judge, present, demands["storage"])
 
 

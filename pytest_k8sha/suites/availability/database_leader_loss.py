@@ -4,7 +4,7 @@ a second primary, and verifies the acknowledged writes."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
@@ -26,7 +26,7 @@ from pytest_k8sha.suites.availability.control_sets import RECOVERY
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.databases.operators import Database
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 
 FAULT_DESCRIPTIONS = faults.DESCRIPTIONS
@@ -47,7 +47,7 @@ _check = partial(check, impact="disrupt", controls=RECOVERY, causes=[Cause("data
 def check_killed_leader(
     cluster: Cluster,
     databases: list[Database],
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -68,7 +68,7 @@ def check_killed_leader(
 def check_frozen_leader(
     cluster: Cluster,
     databases: list[Database],
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -86,7 +86,7 @@ def check_frozen_leader(
 def check_drained_primary(
     cluster: Cluster,
     databases: list[Database],
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -105,7 +105,7 @@ def check_drained_primary(
 def check_partition_from_replicas(
     cluster: Cluster,
     databases: list[Database],
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -124,7 +124,7 @@ def check_partition_from_replicas(
 def check_partition_from_api(
     cluster: Cluster,
     databases: list[Database],
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -143,7 +143,7 @@ def check_partition_from_api(
 def check_isolated_primary(
     cluster: Cluster,
     databases: list[Database],
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -10,7 +10,7 @@ from pytest_k8sha.suites.availability import control_sets, ingress_controllers
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.suites.availability.ingress_controllers import Finder
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 def check_replica_loss(
     cluster: Cluster,
     present: Inventory,
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     judge: Judge,
     finders: Sequence[Finder],
     namespaces: list[str],

@@ -29,7 +29,7 @@ from pytest_k8sha.suites.availability.control_sets import RECOVERY
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.network_components import NetworkComponent, Replicas
 
@@ -56,7 +56,7 @@ CODES = {
     requires=["any:network_components", "nodes:real"],
     causes=[Cause("network-replica-loss")],
 )
-def check_replica_loss(cluster: Cluster, namespace: str, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
+def check_replica_loss(cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge) -> None:
     lose_replicas(cluster, judge, namespace, demands["network"].within)
 
 
@@ -205,7 +205,7 @@ def _has_restarted(cluster: Cluster, judge: Judge, replicas: Replicas, victim: O
         )
     ],
 )
-def check_relay_loss(cluster: Cluster, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
+def check_relay_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
     lose_relays(cluster, judge, demands["network"].within)
 
 

@@ -8,7 +8,7 @@ this node and on another node also connect to each other through Services.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -37,7 +37,7 @@ from pytest_k8sha.suites.availability import control_sets
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.experiment import Report
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 
 
@@ -187,7 +187,7 @@ def _cross_node_probes(
         )
     ],
 )
-def check_network_agents(cluster: Cluster, namespace: str, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
+def check_network_agents(cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge) -> None:
     check_agent_replacement(cluster, judge, namespace, demands["agents"])
 
 

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.chaos.engine import Target
     from pytest_k8sha.faults.chaos.experiment import Experiment
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.faults.probes.transition import ObservedTransition
     from pytest_k8sha.rules.judge import Judge
 
@@ -112,9 +112,7 @@ def confirmed_targets(judge: Judge, selected: Sequence[PodTarget], targets: Iter
     requires=["nodes:real"],
     causes=[Cause("requests-lost-with-pod")],
 )
-def check_pod_deletion(
-    cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
-) -> None:
+def check_pod_deletion(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     remove(cluster, judge, present, demands["delete"])
 
 
@@ -127,9 +125,7 @@ def check_pod_deletion(
     requires=["nodes:real", "faults:containers"],
     causes=[Cause("requests-lost-with-pod")],
 )
-def check_container_kill(
-    cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
-) -> None:
+def check_container_kill(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     remove(cluster, judge, present, demands["kill"], action="container-kill")
 
 
@@ -237,9 +233,7 @@ def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Itera
         Cause("liveness-restarts-busy-pods", code="restarted-by-liveness-probe"),
     ],
 )
-def check_unresponsive_pod(
-    cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
-) -> None:
+def check_unresponsive_pod(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     unready(cluster, judge, present, demands["unready"])
 
 

@@ -6,7 +6,7 @@ measurements for the others are taken during it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -24,7 +24,7 @@ from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.failure_domains import Place
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.workloads.model import Inventory
 
 CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domains.choose_zone}
@@ -47,7 +47,7 @@ def check_zone_outage(
     cluster: Cluster,
     namespace: str,
     present: Inventory,
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     judge: Judge,
     power_losses: PowerLosses,
 ) -> None:

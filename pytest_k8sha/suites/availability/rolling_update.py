@@ -9,7 +9,8 @@ would conflict with the next server-side apply.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -23,7 +24,7 @@ from pytest_k8sha.suites.availability.rollouts import UNPULLABLE_IMAGE, Rollout,
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
@@ -32,21 +33,25 @@ MIN_STALL_SECONDS = 10.0
 """The minimum seconds for which a rollout stays stalled, so that the controller removes as many pods as it is allowed
 to while traffic is running."""
 
-
-@check(
-    "AVL-SRV-001",
-    "A rollout and its rollback lose no request",
-    severity="high",
+_check = partial(
+    check,
     impact="disrupt",
-    why="Otherwise every release and every rollback is a small outage that users notice and no monitoring counts.",
-    remedy="Use RollingUpdate with maxUnavailable: 0, a readiness probe, a preStop sleep of some seconds and a "
-    "longer termination grace period. The new pod must fit next to the old ones: check required "
-    "anti-affinity, host ports, ReadWriteOnce volumes and quotas first.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("requests-lost-in-update")],
 )
-def check_rollout(cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
+
+
+@_check(
+    "AVL-SRV-001",
+    "A rollout and its rollback lose no request",
+    severity="high",
+    why="Otherwise every release and every rollback is a small outage that users notice and no monitoring counts.",
+    remedy="Use RollingUpdate with maxUnavailable: 0, a readiness probe, a preStop sleep of some seconds and a "
+    "longer termination grace period. The new pod must fit next to the old ones: check required "
+    "anti-affinity, host ports, ReadWriteOnce volumes and quotas first.",
+)
+def check_rollout(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     update(cluster, judge, present, demands["update"])
 
 
@@ -71,22 +76,16 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
     _judge_requests(judge, traffic, updates, rollouts)
 
 
-@check(
+@_check(
     "AVL-IMG-002",
     "An update whose image cannot be pulled loses no request, and can be rolled back",
     severity="high",
-    impact="disrupt",
     why="A misspelt tag or an unreachable registry should delay a release, not stop the service.",
     remedy="Use RollingUpdate with maxUnavailable: 0, so that the old replicas serve until new ones are ready. The new "
     "pod must fit next to the old ones: check required anti-affinity, host ports, ReadWriteOnce volumes and "
     "quotas first.",
-    controls=control_sets.RECOVERY,
-    requires=["nodes:real"],
-    causes=[Cause("requests-lost-in-update")],
 )
-def check_unpullable_image(
-    cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
-) -> None:
+def check_unpullable_image(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     roll_out_unpullable_image(cluster, judge, present, demands["image"])
 
 

@@ -5,7 +5,7 @@ An autoscaler without metrics does nothing, and only its *ScalingActive* conditi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -24,7 +24,7 @@ from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
@@ -115,9 +115,7 @@ def _utilization_ratios(scaler: Object) -> Iterator[float]:
     requires=["nodes:real"],
     causes=[Cause("autoscaler-cannot-scale")],
 )
-def check_autoscaling(
-    cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
-) -> None:
+def check_autoscaling(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     scale(cluster, judge, present, demands["scale"])
 
 

@@ -5,7 +5,7 @@ A Service identifies a client by its address, so all requests from this machine 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import dropwhile
@@ -25,7 +25,7 @@ from pytest_k8sha.suites.availability.pod_loss import PodTarget, answering_pod, 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
@@ -61,9 +61,7 @@ class ClientSession:
     requires=["nodes:real"],
     causes=[Cause("sessions-lost", "maintenance", "{object} did not keep clients on their pods")],
 )
-def check_session_affinity(
-    cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
-) -> None:
+def check_session_affinity(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     delete_session_pods(cluster, judge, present, demands["sessions"])
 
 

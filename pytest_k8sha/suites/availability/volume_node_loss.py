@@ -8,7 +8,7 @@ shortens these steps to measure the storage, and its findings say so.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.interval import Interval
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.faults.probes.writer import LedgerWriter
     from pytest_k8sha.rules.judge import Judge
 
@@ -90,7 +90,7 @@ def check_volume_node_loss(
     cluster: Cluster,
     namespace: str,
     namespaces: list[str],
-    demands: Mapping[str, TrialThreshold],
+    demands: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -24,7 +23,7 @@ from pytest_k8sha.suites.tenancy.volumes import PLACE, SIZE, USER
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 
 
@@ -67,7 +66,7 @@ def defaults(cluster: Cluster) -> list[str]:
         )
     ],
 )
-def check_claims(cluster: Cluster, namespace: str, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
+def check_claims(cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge) -> None:
     judge_classes(cluster, judge, namespace, demands["storage"])
 
 

@@ -30,6 +30,8 @@ REBALANCE_INTERVAL = 10.0
 
 trial = partial(check, controls=CHANGE_CONTROLS, clusters=3)
 
+_placement_trial = partial(trial, impact="exercise", causes=[Cause("federation-does-not-follow-placement")])
+
 
 def _judge_each(judge: Judge, sample: Sample, step: str, lacks: Callable[[str], str], began: float, code: str) -> bool:
     """Judges the time until each member has a state. Returns whether all of them reached it."""
@@ -61,14 +63,12 @@ def _share(sample: Sample, cluster: str) -> str:
     return sample.miscount(REPLICAS_PER_WEIGHT * (sample.placement.weights or {})[cluster], cluster)
 
 
-@trial(
+@_placement_trial(
     "FLT-FED-001",
     "Objects reach exactly the chosen clusters, with their overrides, in time",
     severity="high",
-    impact="exercise",
     why="A cluster that is left out cannot take over, and one that keeps an object serves what it should not.",
     remedy="Check that the hub lists the cluster as ready and without taints, and that no other policy overrides it.",
-    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
     """The cluster that is left out first is chosen next, which proves that objects can reach it."""
@@ -84,14 +84,12 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
                     judge.bad(f"{step} in cluster {name}", seen=f"it was right, and then {problem}", code="not-steady")
 
 
-@trial(
+@_placement_trial(
     "FLT-FED-002",
     "Replicas follow the weights of the clusters",
     severity="high",
-    impact="exercise",
     why="A cluster with fewer replicas than its share of the traffic is overloaded.",
     remedy="Check that the cluster is ready and has room, and that no other policy or autoscaler sets the replicas.",
-    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_weights(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine, "weights") as sample:
@@ -180,14 +178,12 @@ def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
         judge_time(judge, subject, arrival, member_loss.within, f"wrong-{step}")
 
 
-@trial(
+@_placement_trial(
     "FLT-FED-005",
     "The engine undoes a change that is made directly in a member",
     severity="medium",
-    impact="exercise",
     why="Otherwise a manual change stays in one cluster, and shows only after a failover.",
     remedy="Enable the engine's correction of drift, and check which fields it is configured to leave to the members.",
-    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine) as sample:
@@ -251,14 +247,12 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
                 judge.bad(ClusterSubject(name), seen=observation, code="recreated")
 
 
-@trial(
+@_placement_trial(
     "FLT-FED-007",
     "An exported Service has its current endpoints in the other clusters",
     severity="high",
-    impact="exercise",
     why="Clients in another cluster otherwise reach no pod, or pods that no longer exist.",
     remedy="Check the engine's controllers for ServiceExport, ServiceImport and EndpointSlice.",
-    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
     """Sends no traffic, so it does not prove that the clusters' pod networks are connected."""

@@ -35,6 +35,8 @@ DRILL_CONTROLS = [
 
 _check = partial(check, impact="disrupt", controls=DRILL_CONTROLS, clusters=2)
 
+_failover_check = partial(_check, causes=[Cause("failover-fails")])
+
 
 def require_ledger(no_ledger: str) -> None:
     """Raises `NotEvaluated` for a service that takes no writes."""
@@ -49,62 +51,57 @@ def skip_data_loss(judge: Judge, trial: Trial) -> None:
     judge.skip("the data", f"data loss was not measured, since the service has no ledger ({trial.no_ledger})")
 
 
-@_check(
+@_failover_check(
     "FLT-LOS-001",
     "When a whole cluster is lost, users are served again in time, with their data",
     severity="critical",
     why="Until a standby has taken over once, you do not know whether it can, or how long that takes.",
     remedy="Read the status and the health checks of the mechanism, and fix what kept it from failing over.",
-    causes=[Cause("failover-fails")],
 )
 def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
     served_again(judge, cluster_lost, failover.plan.objectives)
 
 
-@_check(
+@_failover_check(
     "FLT-LOS-002",
     "When the API servers of a cluster are lost, users are served again in time, with their data",
     severity="critical",
     why="A health check that only reaches a process, a cache or a load balancer does not detect that the Kubernetes "
     "API is down.",
     remedy="Make the health check do what users do: a read, or better a write, that reaches the data store.",
-    causes=[Cause("failover-fails")],
 )
 def check_api_server_loss(failover: DrillEnvironment, servers_lost: Trial, judge: Judge) -> None:
     served_again(judge, servers_lost, failover.plan.objectives)
 
 
-@_check(
+@_failover_check(
     "FLT-LOS-003",
     "When the service in a cluster is lost, users are served again in time, with their data",
     severity="critical",
     why="A cluster may be healthy while the service in it is not: a process that hangs still accepts connections.",
     remedy="Make the health check require a response from the service, not only a connection.",
-    causes=[Cause("failover-fails")],
 )
 def check_service_loss(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
     served_again(judge, workload_lost, failover.plan.objectives)
 
 
-@_check(
+@_failover_check(
     "FLT-PTH-001",
     "When the network to a cluster is lost, users are served again in time, with their data",
     severity="critical",
     why="A cluster that no client reaches reports itself healthy and refuses nothing: requests time out.",
     remedy="Run health checks from where the users are, and take a cluster that does not answer out of service.",
-    causes=[Cause("failover-fails")],
 )
 def check_network_loss(failover: DrillEnvironment, path_lost: Trial, judge: Judge) -> None:
     served_again(judge, path_lost, failover.plan.objectives)
 
 
-@_check(
+@_failover_check(
     "FLT-PTH-002",
     "When a cluster receives requests but its replies are lost, users are served again in time, with their data",
     severity="high",
     why="A one-way network partition looks different from each side, and each may wait for the other.",
     remedy="Let a single arbiter decide which member serves, and let a member that loses contact stop by itself.",
-    causes=[Cause("failover-fails")],
 )
 def check_reply_loss(failover: DrillEnvironment, answers_lost: Trial, judge: Judge) -> None:
     served_again(judge, answers_lost, failover.plan.objectives)
@@ -191,14 +188,13 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
         )
 
 
-@_check(
+@_failover_check(
     "FLT-ERR-001",
     "A failover costs users no more errors than the objective allows",
     severity="high",
     why="Users can still get errors after a failover has completed, because of caches, connections and retries.",
     remedy="Close the connections to the lost cluster, and shorten the time for which clients and resolvers cache its "
     "address.",
-    causes=[Cause("failover-fails")],
 )
 def check_error_rate(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
     few_errors(judge, cluster_lost, failover.plan.objectives)

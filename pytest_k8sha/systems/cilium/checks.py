@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -20,16 +21,15 @@ if TYPE_CHECKING:
 
 REQUIRES = ["kind:ciliumnodes.cilium.io"]
 
+_redundancy_check = partial(check, impact="observe", controls=REDUNDANCY, requires=REQUIRES)
 
-@check(
+
+@_redundancy_check(
     "AVL-CIL-001",
     "Cilium's agents and operator can start with their current settings",
     severity="high",
-    impact="observe",
     why="An agent reads its settings when it starts, so a mistake shows only at the next upgrade or on a new node.",
     remedy="Correct the setting as the finding describes.",
-    controls=REDUNDANCY,
-    requires=REQUIRES,
     causes=[
         Cause("cilium-cannot-start", "maintenance", "{object} {keeps|keep} Cilium from starting", cluster_wide=True)
     ],
@@ -48,15 +48,12 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
                 judge_object(judge, workload, scope, rule)
 
 
-@check(
+@_redundancy_check(
     "AVL-CIL-002",
     "Every node of Cilium has a ready agent and addresses, and every pod on it has a ready endpoint",
     severity="high",
-    impact="observe",
     why="The pods on such a node keep running, but new ones get no network, or no policy applies to them.",
     remedy="Read the log of the node's agent.",
-    controls=REDUNDANCY,
-    requires=REQUIRES,
     causes=[Cause("cilium-node-unhealthy", "broken", "Cilium does not serve every pod on {object}")],
 )
 def check_nodes(cluster: Cluster, judge: Judge) -> None:
@@ -100,15 +97,12 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         judge_object(judge, policy, scope, policy_rules.policy_mistakes, also=[UNUSED_POLICY])
 
 
-@check(
+@_redundancy_check(
     "FLT-CIL-001",
     "The annotations of every global Service of Cilium have an effect",
     severity="high",
-    impact="observe",
     why="Cilium ignores an annotation that it cannot use, and requests then fail with the pods of their own cluster.",
     remedy="Correct the annotation as the finding describes.",
-    controls=REDUNDANCY,
-    requires=REQUIRES,
     causes=[Cause("cilium-mesh-not-shared", "loss", "{object} cannot fail over within the Cilium mesh")],
 )
 def check_global_services(cluster: Cluster, judge: Judge) -> None:
@@ -118,15 +112,12 @@ def check_global_services(cluster: Cluster, judge: Judge) -> None:
         judge_object(judge, service, scope, cluster_mesh.service_mistakes)
 
 
-@check(
+@_redundancy_check(
     "FLT-CIL-002",
     "The clusters of a Cilium mesh have unique names and IDs, and share their global Services",
     severity="high",
-    impact="observe",
     why="Clusters with the same ID do not connect, and a Service that is global in only one cluster cannot fail over.",
     remedy="Give each cluster its own name and ID, and create each global Service in at least two clusters.",
-    controls=REDUNDANCY,
-    requires=REQUIRES,
     clusters=2,
     causes=[Cause("cilium-mesh-not-shared")],
     reads=["daemonsets.apps", "deployments.apps"],

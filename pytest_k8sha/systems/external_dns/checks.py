@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import combinations
 from typing import TYPE_CHECKING
 
@@ -23,6 +24,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.external_dns.records import Controller, Record
 
 ABSENT = "no Deployment runs external-dns"
+
+_check = partial(check, impact="observe", controls=NETWORK_CONTROLS)
 
 
 @dataclass(frozen=True)
@@ -65,14 +68,12 @@ def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
     return publishers
 
 
-@check(
+@_check(
     "FLT-XDN-001",
     "external-dns runs, and the records that it is asked to publish are valid",
     severity="high",
-    impact="observe",
     why="external-dns only logs a record that it ignores or that the provider rejects, and the old record stays.",
     remedy="Correct the annotation or the DNSEndpoint, and see the log of external-dns.",
-    controls=NETWORK_CONTROLS,
     causes=[Cause("external-dns-record-invalid", "broken", "{object} {does|do} not publish the intended DNS records")],
     reads=["deployments.apps"],
 )
@@ -90,14 +91,12 @@ def check_records(cluster: Cluster, judge: Judge) -> None:
             judge_mistakes(judge, obj, object_mistakes(obj, scope))
 
 
-@check(
+@_check(
     "FLT-XDN-002",
     "Clusters that share a DNS zone have their own owner ids, and their own records for a shared name",
     severity="critical",
-    impact="observe",
     why="Clusters with one owner id delete each other's records. Without set identifiers, a name leads to one cluster.",
     remedy=f"{PER_CLUSTER.capitalize()}.",
-    controls=NETWORK_CONTROLS,
     clusters=2,
     causes=[Cause("external-dns-clusters-conflict", "loss", "The DNS records conflict: {object}")],
     reads=["deployments.apps"],
@@ -167,14 +166,12 @@ def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
         yield "same-role", f"both are {roles[0]}; the provider accepts one PRIMARY and one SECONDARY"
 
 
-@check(
+@_check(
     "FLT-XDN-003",
     "The TTL of every name that fails over is shorter than the RTO",
     severity="high",
-    impact="observe",
     why="Clients keep the address of a lost cluster for as long as the TTL allows.",
     remedy="Set the annotation ttl, or recordTTL, to a third of the RTO or less, which leaves time to detect the loss.",
-    controls=NETWORK_CONTROLS,
     causes=[Cause("external-dns-ttl-too-long", "loss", "The TTL of {object} exceeds the RTO")],
 )
 def check_ttl(fleet_overview: Overview, _k8sha: Session, judge: Judge) -> None:

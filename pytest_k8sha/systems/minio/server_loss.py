@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,7 +17,7 @@ from pytest_k8sha.systems.minio.discovery import Minio, discover
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds
 
 REMEDIES = Remedies(
     quorum="deploy a new MinIO with four or more servers in one `minio server http://HOST-{0...3}/data` command, each "
@@ -42,7 +42,7 @@ REMEDIES = Remedies(
     ],
 )
 def check_server_loss(
-    cluster: Cluster, namespaces: list[str], demands: Mapping[str, TrialThreshold], private_folder: Path, judge: Judge
+    cluster: Cluster, namespaces: list[str], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
     lose_servers(cluster, judge, namespaces, demands["objects"].within, private_folder)
 
