@@ -67,9 +67,8 @@ def _run_command(cluster: Cluster, undo: Mapping[str, Any]) -> None:
             return
         problems.append(f"pod {name}: {result.stderr.strip()[-200:]}")
     if problems:
-        raise EnvironmentFailure(
-            f"the undo command failed in every pod of {namespace} with {undo['labels']}: {'; '.join(problems)}"
-        )
+        problem = f"the undo command failed in every pod of {namespace} with {undo['labels']}: {'; '.join(problems)}"
+        raise EnvironmentFailure(problem)
 
 
 def _run_action(undo: Mapping[str, Any]) -> None:

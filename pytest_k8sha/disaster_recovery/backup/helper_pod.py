@@ -140,7 +140,5 @@ def _user(cluster: Cluster, namespace: str, claim: str, image: str) -> Object:
         return max(users, key=lambda pod: (pod.get("status") or {}).get("phase") == "Running")
     if image:
         return {"spec": {"containers": [{"name": "beside", "image": image}]}}
-    raise Inconclusive(
-        f"no pod uses the claim {namespace}/{claim}, so there is no image to read it with",
-        remedy="set `image` in the restore plan",
-    )
+    problem = f"no pod uses the claim {namespace}/{claim}, so there is no image to read it with"
+    raise Inconclusive(problem, remedy="set `image` in the restore plan")

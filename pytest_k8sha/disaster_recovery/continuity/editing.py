@@ -96,10 +96,8 @@ def _write(document: Document, text: str) -> None:
     except FileProblems:
         values = []
     if values != [*(other.data for other in current[:index]), *_values(text), *(o.data for o in current[index + 1 :])]:
-        raise UsageError(
-            f"the change cannot be written into {document.path}, so it was not modified",
-            remedy="write the text in the ConfigMap as a block, which begins with |",
-        )
+        problem = f"the change cannot be written into {document.path}, so it was not modified"
+        raise UsageError(problem, remedy="write the text in the ConfigMap as a block, which begins with |")
     try:
         files.write(path, encoding.encoded_like(result, content), mode=path.stat().st_mode & 0o777)
     except OSError as error:

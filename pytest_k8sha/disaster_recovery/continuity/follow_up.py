@@ -89,10 +89,8 @@ class _Tracker:
         self.lines: dict[str, str] = {}
         self._paths = list(dict.fromkeys(opened.document.path for opened in self.files.trackings))
         if not self._paths:
-            raise UsageError(
-                f"{', '.join(map(str, paths))} has no list `improvements`",
-                remedy="name a file such as improvements.yaml; it is created when it is missing",
-            )
+            problem = f"{', '.join(map(str, paths))} has no list `improvements`"
+            raise UsageError(problem, remedy="name a file such as improvements.yaml; it is created when it is missing")
 
     def open(self, drill: DrillResult, finding: DrillFinding) -> None:
         for entry in reversed(self.files.improvements):

@@ -62,13 +62,9 @@ def _judge_without_fault(judge: Judge, case: Case) -> None:
 def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialThreshold) -> str:
     subject = _subject(case)
     if case.resumed is None:
-        judge.bad(
-            subject,
-            seen=f"{case.what}, and no member accepted a write within {threshold.within:g} s{_setting(case)}",
-            rule=f"writes are accepted again within {threshold.within:g} s ({threshold.source})",
-            remedy=case.remedies.outage,
-            code="writes-not-resumed",
-        )
+        description = f"{case.what}, and no member accepted a write within {threshold.within:g} s{_setting(case)}"
+        rule = f"writes are accepted again within {threshold.within:g} s ({threshold.source})"
+        judge.bad(subject, seen=description, rule=rule, remedy=case.remedies.outage, code="writes-not-resumed")
         return f"more than {threshold.within:g}"
     observation = f"{case.what}, and {case.resumed.member} accepted writes"
     if case.action in faults.PARTITIONS and case.resumed.member == case.writing.leader and case.effective:

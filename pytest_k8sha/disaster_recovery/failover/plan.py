@@ -322,11 +322,8 @@ def installed_kinds() -> dict[str, MechanismKind]:
     kinds: dict[str, MechanismKind] = {}
     for system, kind in FAILOVER_MECHANISMS.items():
         if kind.name in kinds or kind.name in _BUILT_IN_KINDS:
-            raise UsageError(
-                "two failover mechanisms have the same name",
-                value=kind.name,
-                remedy=f"rename the one in {system.package}, or uninstall that package",
-            )
+            remedy = f"rename the one in {system.package}, or uninstall that package"
+            raise UsageError("two failover mechanisms have the same name", value=kind.name, remedy=remedy)
         kinds[kind.name] = kind
     return kinds
 

@@ -29,10 +29,9 @@ class GitEngine(HubEngine):
     @property
     def source(self) -> SourcePlan:
         if self.plan.source is None:
-            raise NotEvaluated(
-                f"the engine {self.name} deploys from Git, and the federation plan names no source",
-                remedy="commit the folder that docs/multi-cluster.md shows, and add source: {repository: …, path: …}",
-            )
+            problem = f"the engine {self.name} deploys from Git, and the federation plan names no source"
+            remedy = "commit the folder that docs/multi-cluster.md shows, and add source: {repository: …, path: …}"
+            raise NotEvaluated(problem, remedy=remedy)
         return self.plan.source
 
     @staticmethod

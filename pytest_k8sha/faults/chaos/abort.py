@@ -143,11 +143,8 @@ def _clause(part: str, condition: str) -> Clause:
     match = _CLAUSE.fullmatch(part)
     number = units.number(match["number"]) if match else None
     if match is None or number is None:
-        raise UsageError(
-            f"cannot parse the abort condition at {part.strip()!r}",
-            value=condition,
-            remedy="write it as error_rate > 20%, error_rate > 0.2 over 10s, downtime > 5s, or p99 > 500ms",
-        )
+        remedy = "write it as error_rate > 20%, error_rate > 0.2 over 10s, downtime > 5s, or p99 > 500ms"
+        raise UsageError(f"cannot parse the abort condition at {part.strip()!r}", value=condition, remedy=remedy)
     metric, unit = match["figure"], match["unit"] or ""
     window = (durations.seconds(match["over"]) or 0) if match["over"] else DEFAULT_WINDOW
     if window <= 0:

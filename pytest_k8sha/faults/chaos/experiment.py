@@ -171,10 +171,8 @@ class Experiment:
 
     def _check_ceiling(self) -> None:
         if self.cluster.ceiling < Impact.DISRUPT:
-            raise NotEvaluated(
-                f"cluster {self.cluster.name} has the impact ceiling {self.cluster.ceiling}; faults need disrupt",
-                remedy="allow it for this cluster by name: …,ceiling=disrupt,uid=…",
-            )
+            problem = f"cluster {self.cluster.name} has the impact ceiling {self.cluster.ceiling}; faults need disrupt"
+            raise NotEvaluated(problem, remedy="allow it for this cluster by name: …,ceiling=disrupt,uid=…")
 
     def run(self) -> Report:
         """Runs all phases, and holds the fault for the time that the spec gives."""
@@ -303,12 +301,9 @@ class Experiment:
 
     def _wait_for(self, check: Callable[[], Observation], seconds: float, condition: str) -> Observation:
         try:
+            goal = f"{condition} ({self.order.title})"
             return eventually(
-                check,
-                what=f"{condition} ({self.order.title})",
-                timeout=seconds,
-                accept=_is_final,
-                describe=lambda observation: observation.seen,
+                check, what=goal, timeout=seconds, accept=_is_final, describe=lambda observation: observation.seen
             )
         except WaitTimeout as error:
             problem = f"{condition} was not measured within {seconds:g} s"

@@ -74,10 +74,8 @@ class ClusterLock:
         try:
             lock.acquire(timeout=0)
         except Timeout:
-            raise Locked(
-                f"another process on this machine is running an experiment on cluster {self._cluster.name}",
-                remedy="wait for it to finish",
-            ) from None
+            problem = f"another process on this machine is running an experiment on cluster {self._cluster.name}"
+            raise Locked(problem, remedy="wait for it to finish") from None
         stack.callback(lock.release)
 
     def _acquire_lease(self) -> None:

@@ -90,9 +90,8 @@ class Caller:
         except ApiError as error:
             if "executable file not found" not in str(error):
                 raise
-            raise NotEvaluated(
-                "the probe image has no curl", remedy="use the default probe image, or one with curl 7.75 or later"
-            ) from None
+            remedy = "use the default probe image, or one with curl 7.75 or later"
+            raise NotEvaluated("the probe image has no curl", remedy=remedy) from None
         if replies := parse(result.stdout):
             return replies
         raise Inconclusive(f"curl in pod {self.name} reported no request: {result.stderr.strip()[-200:]}")

@@ -51,9 +51,8 @@ def apiwrite(cluster: Cluster, *, namespace: str = "", url: str = "", server_nam
     `NotEvaluated` if the cluster's impact ceiling allows no writes.
     """
     if cluster.ceiling < Impact.EXERCISE:
-        raise NotEvaluated(
-            f"a write probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
-        )
+        problem = f"a write probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
+        raise NotEvaluated(problem)
     name = f"api-write://{cluster.name}"
     return ApiTarget(name, cluster=cluster, writes=True, namespace=namespace, at=url, server_name=server_name)
 
@@ -92,9 +91,8 @@ class ApiTarget(Target):
     def opened(self, rate: float) -> Iterator[dict[str, Any]]:
         """Raises `UsageError` for a rate that would itself load the API server."""
         if rate > FASTEST:
-            raise UsageError(
-                "a probe of the API must send fewer requests per second", value=rate, allowed=[f"up to {FASTEST:g}"]
-            )
+            problem = "a probe of the API must send fewer requests per second"
+            raise UsageError(problem, value=rate, allowed=[f"up to {FASTEST:g}"])
         cluster = self.cluster
         uids = [cluster.client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"], *self.uids]
         fields = math.ceil(rate * STALE / OBJECTS)

@@ -281,10 +281,9 @@ class Probe:
         try:
             self.began = eventually(success, timeout=self._settle, interval=0.02, describe=lambda _: self._last())
         except WaitTimeout as error:
-            raise Inconclusive(
-                f"{self.target.name} was never up: no success within {error.waited:.1f} s; {error.last}",
-                remedy="make sure that the target responds before the fault is injected",
-            ) from error
+            problem = f"{self.target.name} was never up: no success within {error.waited:.1f} s; {error.last}"
+            remedy = "make sure that the target responds before the fault is injected"
+            raise Inconclusive(problem, remedy=remedy) from error
 
     def _last(self) -> str:
         done = [s for s in self._file.samples if s.outcome is not Outcome.MISSED] if self._file else []

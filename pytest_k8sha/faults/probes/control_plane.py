@@ -327,13 +327,9 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
     paired = set() if "" in peers else peers
     for endpoint in servers:
         if paired and endpoint.address not in paired:
-            yield Finding.failed(
-                endpoint,
-                f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(paired))}",
-                rule=rule,
-                remedy="check the kube-apiserver behind this endpoint, or remove it from default/kubernetes",
-                code="endpoint-without-lease",
-            )
+            observation = f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(paired))}"
+            remedy = "check the kube-apiserver behind this endpoint, or remove it from default/kubernetes"
+            yield Finding.failed(endpoint, observation, rule=rule, remedy=remedy, code="endpoint-without-lease")
     listed = {endpoint.address for endpoint in servers}
     for lease in fresh:
         if paired and _peer(lease) not in listed:

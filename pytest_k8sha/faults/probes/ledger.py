@@ -76,10 +76,8 @@ class Ledger:
             return ledger
         if head["boot"] != boot_id:
             lines.close()
-            raise UsageError(
-                f"{path} was created before this machine last booted, so its times are no longer valid",
-                remedy="create a new ledger",
-            )
+            problem = f"{path} was created before this machine last booted, so its times are no longer valid"
+            raise UsageError(problem, remedy="create a new ledger")
         return cls(path, head["writer"], attempts, boot=boot_id, lines=lines)
 
     @contextmanager
@@ -201,7 +199,5 @@ def _boot() -> str:
 
 
 def _unwritable(path: Path, error: OSError) -> EnvironmentFailure:
-    return EnvironmentFailure(
-        f"the ledger {path} cannot be written ({error.strerror}), so nothing may be sent",
-        remedy="free disk space, or use another folder",
-    )
+    problem = f"the ledger {path} cannot be written ({error.strerror}), so nothing may be sent"
+    return EnvironmentFailure(problem, remedy="free disk space, or use another folder")

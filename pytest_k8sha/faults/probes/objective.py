@@ -99,11 +99,8 @@ class Objective:
             if clause.figure in TIMES:
                 _fit_time(clause, rate, timeout)
             elif clause.share is not None and clause.limit > timeout:
-                raise UsageError(
-                    f"requests time out after {timeout:g} s, so {clause.text} cannot be verified",
-                    value=clause.text,
-                    remedy=f"timeout={clause.limit:g} or more",
-                )
+                problem = f"requests time out after {timeout:g} s, so {clause.text} cannot be verified"
+                raise UsageError(problem, value=clause.text, remedy=f"timeout={clause.limit:g} or more")
 
     @property
     def budget(self) -> float | None:
@@ -127,11 +124,8 @@ def pace(limit: float) -> float:
 def _clause(text: str, objective: str) -> Clause:
     match = _CLAUSE.fullmatch(text)
     if not match:
-        raise UsageError(
-            f"the objective cannot be parsed at {text!r}",
-            value=objective,
-            remedy="write it as downtime <= 5s, error_rate < 0.1%, p99 < 300ms, availability >= 99.9%",
-        )
+        remedy = "write it as downtime <= 5s, error_rate < 0.1%, p99 < 300ms, availability >= 99.9%"
+        raise UsageError(f"the objective cannot be parsed at {text!r}", value=objective, remedy=remedy)
     figure, relation, unit = match["figure"], match["relation"], match["unit"]
     number = float(match["number"])
     percentile = _PERCENTILE.fullmatch(figure)
@@ -161,27 +155,17 @@ def _clause(text: str, objective: str) -> Clause:
 
 def _fit_time(clause: Clause, rate: float, timeout: float) -> None:
     if clause.limit <= 0:
-        raise UsageError(
-            "zero downtime cannot be measured: an outage fits between two samples",
-            value=clause.text,
-            remedy="give the longest downtime that users accept, or require error_rate <= 0%",
-        )
+        problem = "zero downtime cannot be measured: an outage fits between two samples"
+        remedy = "give the longest downtime that users accept, or require error_rate <= 0%"
+        raise UsageError(problem, value=clause.text, remedy=remedy)
     needed_rate = pace(clause.limit)
     if needed_rate > FASTEST:
-        raise UsageError(
-            f"the objective is below what a probe can resolve: it needs {needed_rate:g} samples per second",
-            value=clause.text,
-            remedy=f"an objective of {PARTS / FASTEST * 1000:g}ms or more, at a rate of {FASTEST:g}",
-        )
+        problem = f"the objective is below what a probe can resolve: it needs {needed_rate:g} samples per second"
+        remedy = f"an objective of {PARTS / FASTEST * 1000:g}ms or more, at a rate of {FASTEST:g}"
+        raise UsageError(problem, value=clause.text, remedy=remedy)
     if rate < needed_rate:
-        raise UsageError(
-            f"the objective is below the resolution of a probe with {rate:g} samples per second",
-            value=clause.text,
-            remedy=f"rate={needed_rate:g} or more",
-        )
+        problem = f"the objective is below the resolution of a probe with {rate:g} samples per second"
+        raise UsageError(problem, value=clause.text, remedy=f"rate={needed_rate:g} or more")
     if timeout > clause.limit:
-        raise UsageError(
-            f"the request timeout of {timeout:g} s is longer than the objective, so a hang could not be evaluated",
-            value=clause.text,
-            remedy=f"timeout={clause.limit:g} or less",
-        )
+        problem = f"the request timeout of {timeout:g} s is longer than the objective, so a hang could not be evaluated"
+        raise UsageError(problem, value=clause.text, remedy=f"timeout={clause.limit:g} or less")

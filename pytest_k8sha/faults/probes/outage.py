@@ -241,11 +241,8 @@ class Outage:
                 return self.availability
             case _:
                 if self.recovery is None:
-                    raise UsageError(
-                        "an objective for recovery needs a fault to recover from",
-                        value=clause.text,
-                        remedy="mark it: with probe.fault('…'):",
-                    )
+                    problem = "an objective for recovery needs a fault to recover from"
+                    raise UsageError(problem, value=clause.text, remedy="mark it: with probe.fault('…'):")
                 return self.recovery
 
     def judgements(self, objective: str | Objective | None = None) -> list[Judgement]:

@@ -44,9 +44,8 @@ def inside(
     Raises `NotEvaluated` if no pod can be created or run, and `UsageError` for a target that a pod cannot request.
     """
     if cluster.ceiling < Impact.EXERCISE:
-        raise NotEvaluated(
-            f"a pod probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
-        )
+        problem = f"a pod probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
+        raise NotEvaluated(problem)
     labels = dict(labels or {})
     return PodTarget(
         url, expect=expect, instance=instance, cluster=cluster, namespace=namespace, labels=labels, node=node
@@ -60,17 +59,11 @@ def check_askable(target: Target) -> None:
         schemes = [f"{kind}://…" for kind in KINDS]
         raise UsageError("a probe from a pod does not support TLS", value=target.url, allowed=schemes)
     if kind_name != "http" and (target.expect or target.instance):
-        raise UsageError(
-            "for TCP and DNS, a probe from a pod sees only whether the request succeeded",
-            value=target.expect or target.instance,
-            remedy="leave out expect and instance",
-        )
+        problem = "for TCP and DNS, a probe from a pod sees only whether the request succeeded"
+        raise UsageError(problem, value=target.expect or target.instance, remedy="leave out expect and instance")
     if kind_name == "http" and not (target.expect or NONCE in target.url or target.instance.startswith("json:")):
-        raise UsageError(
-            "a probe from a pod cannot see the HTTP status, and would count an error page as a success",
-            value=target.url,
-            remedy="state what a good response contains: expect='…'",
-        )
+        problem = "a probe from a pod cannot see the HTTP status, and would count an error page as a success"
+        raise UsageError(problem, value=target.url, remedy="state what a good response contains: expect='…'")
 
 
 @dataclass(frozen=True)
@@ -101,9 +94,8 @@ class PodTarget(Target):
 
         cluster = self.cluster
         if rate > FASTEST:
-            raise UsageError(
-                "a probe from a pod must send fewer requests per second", value=rate, allowed=[f"up to {FASTEST:g}"]
-            )
+            problem = "a probe from a pod must send fewer requests per second"
+            raise UsageError(problem, value=rate, allowed=[f"up to {FASTEST:g}"])
         if missing := cluster.capabilities.missing(["nodes:real"]):
             raise NotEvaluated(f"a probe from a pod {missing[0]}")
         image = escape_pods.ensure_image(cluster)

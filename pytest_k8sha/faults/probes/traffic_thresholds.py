@@ -113,11 +113,8 @@ def read(overrides: Iterable[str]) -> dict[str, TrialThreshold]:
         name, separator, limit = text.partition(" within ")
         previous = thresholds[_require_trial(name.strip(), text)]
         if not separator:
-            raise UsageError(
-                "a threshold has the form TRIAL: OBJECTIVE, or TRIAL within TIME",
-                value=text,
-                remedy='such as "update: error_rate <= 0.1%" or "drain within 300s"',
-            )
+            problem = "a threshold has the form TRIAL: OBJECTIVE, or TRIAL within TIME"
+            raise UsageError(problem, value=text, remedy='such as "update: error_rate <= 0.1%" or "drain within 300s"')
         seconds = _seconds(limit.strip(), text)
         thresholds[name.strip()] = TrialThreshold(previous.objective_text, seconds, "given by the user")
     return thresholds

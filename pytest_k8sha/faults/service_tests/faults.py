@@ -64,10 +64,8 @@ class WorkloadFaults:
             before = {pod["metadata"]["uid"] for pod in pods if pod["spec"]["nodeName"] == node}
             current = self.cluster.resource("v1", "Pod").list(workload["metadata"]["namespace"])
             if before <= {pod["metadata"]["uid"] for pod in current}:
-                raise Inconclusive(
-                    f"the drain of {node} evicted no pod of {_name(workload)}",
-                    remedy="a drain leaves pods of DaemonSets and pods without a controller; use lose_node",
-                )
+                remedy = "a drain leaves pods of DaemonSets and pods without a controller; use lose_node"
+                raise Inconclusive(f"the drain of {node} evicted no pod of {_name(workload)}", remedy=remedy)
             if workload["kind"] != "Pod":
                 try:
                     self.cluster.wait(workload, timeout=timeout)
@@ -120,12 +118,9 @@ class WorkloadFaults:
         cluster, journal = self.cluster, self.cluster.guard.journal
         faults = cluster.provider.faults(cluster.state)
         if not isinstance(faults, SupportsFreezeNodes):
-            raise UsageError(
-                "this provider cannot stop a whole cluster",
-                value=cluster.state.provider,
-                allowed=["kind"],
-                remedy="for other clusters, define the fault in a failover plan: docs/failover.md",
-            )
+            problem = "this provider cannot stop a whole cluster"
+            remedy = "for other clusters, define the fault in a failover plan: docs/failover.md"
+            raise UsageError(problem, value=cluster.state.provider, allowed=["kind"], remedy=remedy)
         with ClusterLock(cluster, "lose-cluster", seconds + START), self._marked(f"{cluster.name} is lost") as fault:
             entry = journal.intent("fault", cluster=cluster.name, on="all nodes", member=0) if journal else 0
             try:

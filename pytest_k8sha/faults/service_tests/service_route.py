@@ -56,18 +56,13 @@ class ServiceRoute:
         self.namespace: str = self.service["metadata"].get("namespace", "")
         if built_in(self.service) != "Service":
             group = "" if built_in(self.service) else f".{group_of(self.service['apiVersion'])}"
-            raise UsageError(
-                "the target of traffic must be a Service or a URL",
-                value=f"{self.service['kind'].lower()}{group}/{self.name}",
-                remedy="name the Service in front of it: service/NAME",
-            )
+            problem = "the target of traffic must be a Service or a URL"
+            remedy = "name the Service in front of it: service/NAME"
+            raise UsageError(problem, value=f"{self.service['kind'].lower()}{group}/{self.name}", remedy=remedy)
         spec = self.service["spec"]
         if not spec.get("selector") or spec.get("clusterIP", "None") == "None":
-            raise UsageError(
-                "traffic needs a Service with a selector and a cluster IP",
-                value=self.name,
-                remedy="send it from a pod: cluster.traffic(pytest_k8sha.inside(cluster, URL, expect=TEXT))",
-            )
+            remedy = "send it from a pod: cluster.traffic(pytest_k8sha.inside(cluster, URL, expect=TEXT))"
+            raise UsageError("traffic needs a Service with a selector and a cluster IP", value=self.name, remedy=remedy)
         ports = _tcp_ports(self.service)
         matching = [entry for entry in ports if self.port in {0, entry["port"], entry.get("name")}]
         if not matching:
@@ -130,10 +125,8 @@ class ServiceRoute:
         names = [pod["metadata"]["name"] for pod in pods if pod["spec"].get("hostNetwork") and is_serving(pod)]
         proxies = [name for name in names if name.startswith("kube-proxy")]
         if not proxies:
-            raise Inconclusive(
-                f"this machine cannot reach port {node_port} of node {self.node}, and no kube-proxy runs there",
-                remedy="give the URL that users request",
-            )
+            problem = f"this machine cannot reach port {node_port} of node {self.node}, and no kube-proxy runs there"
+            raise Inconclusive(problem, remedy="give the URL that users request")
 
         def connect() -> Forward:
             return Forward(self.cluster.client, proxies[0], "kube-system", node_port, lanes=1)

@@ -30,9 +30,8 @@ class MeasuredUsers:
 
     def _measured(self) -> Outage:
         if self._outage is None:
-            raise UsageError(
-                f"the traffic to {self._subject} is still running", remedy="read its metrics after the with block"
-            )
+            problem = f"the traffic to {self._subject} is still running"
+            raise UsageError(problem, remedy="read its metrics after the with block")
         if self._problem:
             raise Inconclusive(f"the traffic was not measured throughout: {self._problem}; so far {self!r}")
         return self._outage

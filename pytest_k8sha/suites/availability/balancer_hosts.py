@@ -114,10 +114,8 @@ class BalancerHosts:
             fault.end = self._await(host, is_stopped=True).ended
             yield fault
             if host not in self.read().stopped:
-                raise Inconclusive(
-                    f"the proxy on {host} did not stay stopped",
-                    remedy="declare a `stop` command that prevents a restart",
-                )
+                problem = f"the proxy on {host} did not stay stopped"
+                raise Inconclusive(problem, remedy="declare a `stop` command that prevents a restart")
         finally:
             perform(start, timeout=TIMEOUT)
             self._await(host, is_stopped=False)
@@ -134,7 +132,5 @@ class BalancerHosts:
             )
         except WaitTimeout as error:
             action = "stop" if is_stopped else "start"
-            raise Inconclusive(
-                f"the proxy on {host} did not {action} within {TIMEOUT:g} s",
-                remedy=f"check the commands `{action}` and `running` of the plan",
-            ) from error
+            problem = f"the proxy on {host} did not {action} within {TIMEOUT:g} s"
+            raise Inconclusive(problem, remedy=f"check the commands `{action}` and `running` of the plan") from error

@@ -285,11 +285,10 @@ def election(bench: LossMeasurement) -> None:
         observation = f"{target} was killed; a majority knew the new leader after {lo:.2f} to {hi:.2f} s"
     fault = f"the leader of etcd is killed, {2000 * LATENCY:.0f} ms between members"
     duration = Interval(lo, math.inf if hi is None else max(lo, hi))
+    rule = f"etcd has a leader again within {goal:g} s, with a round trip of {2000 * LATENCY:.0f} ms between members"
+    remedy = "--election-timeout about ten round trips, --heartbeat-interval about one (etcd's tuning guide)"
     MeasuredDuration(Subject(_ETCD), fault, duration, "election", goal, "etcd without a leader").judge(
-        judge,
-        seen=observation,
-        rule=f"etcd has a leader again within {goal:g} s, with a round trip of {2000 * LATENCY:.0f} ms between members",
-        remedy="--election-timeout about ten round trips, --heartbeat-interval about one (etcd's tuning guide)",
+        judge, seen=observation, rule=rule, remedy=remedy
     )
 
 

@@ -80,9 +80,6 @@ def seconds(text: str) -> float:
     value = durations.seconds(text)
     if value is None:
         bare = re.fullmatch(r"[0-9.]+", text.strip())
-        raise UsageError(
-            "a time has no unit" if bare else "this is not a valid time",
-            value=text,
-            allowed=["500ms", "5s", "2m", "1h", "30d"],
-        )
+        problem = "a time has no unit" if bare else "this is not a valid time"
+        raise UsageError(problem, value=text, allowed=["500ms", "5s", "2m", "1h", "30d"])
     return value

@@ -180,11 +180,8 @@ def _write_marker(
         try:
             remove_marker(cluster, undo_entry)
         except (Inconclusive, RequestError) as error:
-            judge.unsure(
-                f"{target.workload}: {location.folder}",
-                f"the marker file .{marker} was not removed: {error}",
-                about=target.workload,
-            )
+            subject = f"{target.workload}: {location.folder}"
+            judge.unsure(subject, f"the marker file .{marker} was not removed: {error}", about=target.workload)
             return
         undo.end(cluster, entry_id)
 

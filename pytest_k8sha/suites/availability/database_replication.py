@@ -37,10 +37,8 @@ def found(
     if not databases:
         where = f"in {', '.join(sorted(namespaces))}" if namespaces else f"on cluster {cluster.name}"
         selectors = [f"{operator.engine}: pods with {operator.selector}" for operator in operators.registered(plugins)]
-        raise NotEvaluated(
-            f"no database was found {where}; looked for {'; '.join([*selectors, *discovery.describe()])}",
-            remedy="name it under `databases` in the restore plan",
-        )
+        problem = f"no database was found {where}; looked for {'; '.join([*selectors, *discovery.describe()])}"
+        raise NotEvaluated(problem, remedy="name it under `databases` in the restore plan")
     return databases
 
 

@@ -96,16 +96,13 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
         try:
             canary_node = canary.placed(cluster, namespace, "during", near=node)
         except WaitTimeout as error:
-            judge.unsure(
-                ObjectRef("Node", node), f"while it was cordoned a new pod was not scheduled: {canary.trouble(error)}"
-            )
+            reason = f"while it was cordoned a new pod was not scheduled: {canary.trouble(error)}"
+            judge.unsure(ObjectRef("Node", node), reason)
             return
+    observation = f"while it was cordoned, a new pod that prefers it was placed on {canary_node}"
+    remedy = "find what adds a toleration of node.kubernetes.io/unschedulable to pods, or bypasses the scheduler"
     judge.that(
-        canary_node != node,
-        ObjectRef("Node", node),
-        seen=f"while it was cordoned, a new pod that prefers it was placed on {canary_node}",
-        remedy="find what adds a toleration of node.kubernetes.io/unschedulable to pods, or bypasses the scheduler",
-        code="pod-on-cordoned-node",
+        canary_node != node, ObjectRef("Node", node), seen=observation, remedy=remedy, code="pod-on-cordoned-node"
     )
 
 
@@ -226,9 +223,8 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
                 code="eviction-blocked",
             )
         elif evicted.isdisjoint((workload.namespace, n) for n in names):
-            judge.skip(
-                workload, f"none of its pods on {drained.node} was evicted: they had already terminated or been deleted"
-            )
+            reason = f"none of its pods on {drained.node} was evicted: they had already terminated or been deleted"
+            judge.skip(workload, reason)
         else:
             observation = f"evicted from {drained.node}, {transition.describe('fully ready on other nodes')}"
             if transition.hi is None:

@@ -142,13 +142,9 @@ def _report_blocked(judge: Judge, workload: Workload, pod: Object, error: ApiErr
         return False  # the API server is throttling requests, which is unrelated to the budget
     if error.status == 429:
         broken = "" if is_ready(pod) else "; the pod is not ready, and its budget still protects it"
+        description = f"the eviction of {name} is blocked (429): {error.why}{broken}"
         judge.bad(
-            workload,
-            seen=f"the eviction of {name} is blocked (429): {error.why}{broken}",
-            rule=_RULE,
-            remedy=_remedy(workload),
-            related=selecting,
-            code="blocks-eviction",
+            workload, seen=description, rule=_RULE, remedy=_remedy(workload), related=selecting, code="blocks-eviction"
         )
         return True
     if error.status == 500 and "more than one PodDisruptionBudget" in error.message:

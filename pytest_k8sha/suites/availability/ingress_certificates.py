@@ -239,9 +239,8 @@ def _secret_certificate(cluster: Cluster, namespace: str, name: str) -> Certific
     try:
         secret = cluster.resource("v1", "Secret").find(name, namespace)
     except RequestError as error:
-        raise Inconclusive(
-            f"this machine can read neither the presented certificate nor Secret {name}: {error}"
-        ) from error
+        problem = f"this machine can read neither the presented certificate nor Secret {name}: {error}"
+        raise Inconclusive(problem) from error
     if secret is None:
         return f"there is no Secret {name}"
     try:
@@ -351,9 +350,8 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
             else "this machine gets no certificate"
         )
         name = tls_host.controller or "of no known class"
-        raise Inconclusive(
-            f"{observation}, and its controller ({name}) is not known to take its certificate from the Secret"
-        )
+        problem = f"{observation}, and its controller ({name}) is not known to take its certificate from the Secret"
+        raise Inconclusive(problem)
     certificates = [sources.held(*key) for key in tls_host.secret_keys]
     readable = (certificate for certificate in certificates if isinstance(certificate, Certificate))
     matching = next((certificate for certificate in readable if certificate.is_for(host)), None)

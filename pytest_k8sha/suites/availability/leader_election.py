@@ -153,12 +153,10 @@ def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:
         flags = [flag for c in pod["spec"]["containers"] for key in ("command", "args") for flag in c.get(key) or []]
         values = [flag.partition("=")[2].lower() for flag in flags if flag.partition("=")[0] == "--leader-elect"]
         if component in control_plane.LEADERS and values and values[-1] in {"false", "f", "0"}:
-            judge.bad(
-                ObjectRef("Pod", pod["metadata"]["name"], "kube-system"),
-                seen=f"it runs with --leader-elect={values[-1]}, so it is active even if another {component} leads",
-                remedy=f"start {component} with --leader-elect=true on each member",
-                code="leader-election-disabled",
-            )
+            subject = ObjectRef("Pod", pod["metadata"]["name"], "kube-system")
+            observation = f"it runs with --leader-elect={values[-1]}, so it is active even if another {component} leads"
+            remedy = f"start {component} with --leader-elect=true on each member"
+            judge.bad(subject, seen=observation, remedy=remedy, code="leader-election-disabled")
 
 
 def _holder(lease: Mapping[str, Any] | None) -> str:
@@ -200,9 +198,8 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
         )
 
     with suppress(WaitTimeout):
-        return eventually(
-            read, what="the leaders renew their Leases", timeout=_TAKEOVER_TIMEOUT, interval=1.0, accept=renewed
-        )
+        goal = "the leaders renew their Leases"
+        return eventually(read, what=goal, timeout=_TAKEOVER_TIMEOUT, interval=1.0, accept=renewed)
     return read()
 
 

@@ -119,10 +119,8 @@ class LossMeasurement:
         outage is long, so the longest outage does not reveal the problem."""
         seconds = self.goals[goal]
         subject = Subject(f"steady answers after {fault.name}", ObjectRef.for_name(fault.name))
+        rule = f"requests stop failing within {seconds:g} s of the loss"
+        remedy = "have the load balancer health-check each member (/readyz) and remove those that do not respond"
         MeasuredDuration(subject, fault.name, outage.recovery_of(fault), goal, seconds, "steady again").judge(
-            self.judge,
-            name=fault.name,
-            seen=observation,
-            rule=f"requests stop failing within {seconds:g} s of the loss",
-            remedy="have the load balancer health-check each member (/readyz) and remove those that do not respond",
+            self.judge, name=fault.name, seen=observation, rule=rule, remedy=remedy
         )

@@ -152,10 +152,7 @@ def judge_outage(judge: Judge, mesh: str, caller: str, replies: Sequence[Reply],
     failed = [reply for reply in replies if not reply.server]
     judge.measure(f"{mesh}: failed requests of {caller}", len(failed), "requests")
     observation = f"{len(failed)} of {len(replies)} requests failed while the control plane was down for {seconds:g} s"
+    description = f"{observation}: {summary(failed)}" if failed else observation
     judge.that(
-        not failed,
-        f"{mesh}: {caller}",
-        seen=f"{observation}: {summary(failed)}" if failed else observation,
-        code="needs-control-plane",
-        about=ObjectRef.for_name(mesh),
+        not failed, f"{mesh}: {caller}", seen=description, code="needs-control-plane", about=ObjectRef.for_name(mesh)
     )

@@ -88,9 +88,8 @@ def _installed(cluster: Cluster, components: Iterable[NetworkComponent]) -> list
 
 def _require_ready(replicas: Replicas) -> None:
     if not replicas.pods or len(replicas.ready) < len(replicas.pods):
-        raise Inconclusive(
-            f"none was stopped, because {len(replicas.ready)} of {len(replicas.pods)} replicas are ready"
-        )
+        problem = f"none was stopped, because {len(replicas.ready)} of {len(replicas.pods)} replicas are ready"
+        raise Inconclusive(problem)
 
 
 @contextmanager

@@ -91,9 +91,8 @@ def choose(cluster: Cluster) -> tuple[Object, list[Object]]:
     agents_by_node, usable = agents(cluster), {target.node for target in probe_pods.usable_nodes(cluster)}
     nodes = [n for n in cluster.resource("v1", "Node").list() if n["metadata"]["name"] in usable & {*agents_by_node}]
     if not nodes:
-        raise NotEvaluated(
-            f"cluster {cluster.name} has no network agent with a known name: {', '.join(AGENT_PREFIXES)}"
-        )
+        problem = f"cluster {cluster.name} has no network agent with a known name: {', '.join(AGENT_PREFIXES)}"
+        raise NotEvaluated(problem)
     node = min(nodes, key=lambda n: (is_control_plane(n), n["metadata"]["name"]))
     return node, agents_by_node[node["metadata"]["name"]]
 
@@ -146,9 +145,8 @@ def _cross_node_probes(
             (f"connections of pods on node {node} to elsewhere", _service(cluster, namespace, remote_labels), node, {}),
         ]
     else:
-        judge.skip(
-            f"connections of pods on node {node}", "no other node is schedulable, so there is no cross-node traffic"
-        )
+        reason = "no other node is schedulable, so there is no cross-node traffic"
+        judge.skip(f"connections of pods on node {node}", reason)
     with ExitStack() as stack:
         probes, problem = {}, ""
         for subject, service, node_name, labels in routes:
@@ -161,9 +159,8 @@ def _cross_node_probes(
                     continue
             except (ApiError, Inconclusive, NotEvaluated) as error:
                 problem = str(error)
-            judge.unsure(
-                subject, f"they failed before the agents were disrupted: {problem}", about=ObjectRef("Node", node)
-            )
+            reason = f"they failed before the agents were disrupted: {problem}"
+            judge.unsure(subject, reason, about=ObjectRef("Node", node))
         yield probes
 
 

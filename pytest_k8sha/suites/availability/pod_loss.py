@@ -310,13 +310,10 @@ def _judge_unready(
         return
     if pod.uid in kills or restarts > pod.restarts:
         reason = kills.get(pod.uid) or f"{restarts - pod.restarts} restarts"
-        judge.bad(
-            frontend,
-            seen=f"{pod.name} was removed from the endpoints {removed}, and restarted at the same time: {reason}",
-            rule="a briefly unresponsive pod is removed from the endpoints and added again, not restarted",
-            remedy="make livenessProbe slower than readinessProbe (failureThreshold, periodSeconds), or less strict",
-            code="restarted-by-liveness-probe",
-        )
+        observation = f"{pod.name} was removed from the endpoints {removed}, and restarted at the same time: {reason}"
+        rule = "a briefly unresponsive pod is removed from the endpoints and added again, not restarted"
+        remedy = "make livenessProbe slower than readinessProbe (failureThreshold, periodSeconds), or less strict"
+        judge.bad(frontend, seen=observation, rule=rule, remedy=remedy, code="restarted-by-liveness-probe")
         return
     judge.that(
         restored.hi is not None,

@@ -345,12 +345,8 @@ class _Loss:
                 "for one node",
             )
         else:
-            self._duration(subject).judge(
-                judge,
-                seen=progress,
-                rule=self._rule,
-                remedy="lower the tolerationSeconds of the pods, and check how long a new pod takes to become ready",
-            )
+            remedy = "lower the tolerationSeconds of the pods, and check how long a new pod takes to become ready"
+            self._duration(subject).judge(judge, seen=progress, rule=self._rule, remedy=remedy)
 
     @property
     def _rule(self) -> str:

@@ -183,13 +183,10 @@ def _can_scale_up(judge: Judge, autoscaler: Scaled) -> bool:
     autoscaler.before = autoscaler.replicas
     name = Subject(autoscaler.scaler)
     if autoscaler.inactive:
-        judge.bad(
-            name,
-            seen=f"it does nothing: ScalingActive is not True: {autoscaler.inactive}",
-            rule="an autoscaler gets the metrics of its pods",
-            remedy="check that a metrics server serves metrics.k8s.io, and set resource requests for every container",
-            code="scaling-inactive",
-        )
+        observation = f"it does nothing: ScalingActive is not True: {autoscaler.inactive}"
+        rule = "an autoscaler gets the metrics of its pods"
+        remedy = "check that a metrics server serves metrics.k8s.io, and set resource requests for every container"
+        judge.bad(name, seen=observation, rule=rule, remedy=remedy, code="scaling-inactive")
     elif autoscaler.before >= autoscaler.most:
         judge.unsure(name, f"it is already at maxReplicas ({autoscaler.before}): find out why before adding load")
     else:

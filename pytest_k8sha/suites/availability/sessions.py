@@ -163,10 +163,9 @@ def _delete_pods(
     removal = experiment(cluster, f"sessions-{action}", action, targets, threshold)
     with traffic.during(f"{action} of a pod", removal.judged(judge)):
         targets = confirmed_targets(judge, targets, removal.report.targets)
+        goal = "all replicas of every workload are ready again"
         recorder.until(
-            lambda state: all(target.whole(state, "delete") for target in targets),
-            timeout=threshold.within,
-            what="all replicas of every workload are ready again",
+            lambda state: all(target.whole(state, "delete") for target in targets), timeout=threshold.within, what=goal
         )
     return removal.report.injected, targets
 

@@ -35,10 +35,8 @@ def planned(
         snapshots[cluster.name] = reader.read(cluster.snapshot, cluster.name)
     upgrade = Upgrade(snapshots[cluster.name], versions.parse(whatif.upgrade), namespaces)
     if upgrade.target < upgrade.current:
-        raise Inconclusive(
-            f"the cluster has 1.{upgrade.current}, and a downgrade to 1.{upgrade.target} cannot be checked",
-            remedy=f"use --upgrade 1.{upgrade.current + 1}",
-        )
+        problem = f"the cluster has 1.{upgrade.current}, and a downgrade to 1.{upgrade.target} cannot be checked"
+        raise Inconclusive(problem, remedy=f"use --upgrade 1.{upgrade.current + 1}")
     if cluster.state.provider == "twin":
         return upgrade
     return replace(upgrade, original_nodes=cluster.snapshot.list("v1", "Node"))

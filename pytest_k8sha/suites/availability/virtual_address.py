@@ -37,9 +37,8 @@ MARGIN = 5.0
 
 def _hosts(cluster: Cluster, plan: Plan) -> BalancerHosts:
     if cluster.name not in plan.balancers:
-        raise SystemAbsent(
-            "no load balancer hosts are declared", remedy="declare them under `balancers` in the federation plan"
-        )
+        remedy = "declare them under `balancers` in the federation plan"
+        raise SystemAbsent("no load balancer hosts are declared", remedy=remedy)
     return BalancerHosts(plan.balancers[cluster.name])
 
 

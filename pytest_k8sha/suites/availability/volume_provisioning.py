@@ -123,14 +123,10 @@ def _judge_content(cluster: Cluster, judge: Judge, subject: ObjectRef, pods: lis
     (second,) = escape_pods.await_ready(cluster, pods)
     content = escape_pods.read(cluster.client, second, f"{PLACE}/{file_name}")
     nodes = f"written on {first['spec']['nodeName']}, read on {second['spec']['nodeName']}"
-    judge.that(
-        content is not None,
-        subject,
-        seen=f"{nodes}: the file is {'missing' if content is None else 'present'}",
-        rule="data written to a claim is available to the next pod",
-        remedy="a node-local volume needs a matching nodeAffinity; better, use storage that every node reaches",
-        code="data-not-persisted",
-    )
+    observation = f"{nodes}: the file is {'missing' if content is None else 'present'}"
+    rule = "data written to a claim is available to the next pod"
+    remedy = "a node-local volume needs a matching nodeAffinity; better, use storage that every node reaches"
+    judge.that(content is not None, subject, seen=observation, rule=rule, remedy=remedy, code="data-not-persisted")
 
 
 def _pod(namespace: str, image: str, claim: Object) -> Object:

@@ -89,13 +89,9 @@ def _manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[Finding]:
         for endpoint in endpoint_slice.get("endpoints") or []
     ]
     if not any((endpoint.get("conditions") or {}).get("ready", True) for endpoint in endpoints):
-        yield Finding.failed(
-            hook,
-            "its Service has no selector and no ready endpoint, so every request that it matches is rejected",
-            rule=webhooks.RULE,
-            remedy="give the Service a selector for the webhook's pods, or an EndpointSlice",
-            code="no-ready-endpoints",
-        )
+        observation = "its Service has no selector and no ready endpoint, so every request that it matches is rejected"
+        remedy = "give the Service a selector for the webhook's pods, or an EndpointSlice"
+        yield Finding.failed(hook, observation, rule=webhooks.RULE, remedy=remedy, code="no-ready-endpoints")
 
 
 def _exclude_own_namespace(cluster: Cluster, hook: Hook) -> Fix | None:

@@ -67,9 +67,8 @@ def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> 
     answers, results = at_once({name: partial(read, overview.clusters[name]) for name in names}, READ_TIMEOUT), {}
     for name in names:
         if (answer := answers.get(name)) is None or isinstance(answer, Exception):
-            judge.unsure(
-                ClusterSubject(name), f"could not be read: {answer or f'no response within {READ_TIMEOUT:g} s'}"
-            )
+            reason = f"could not be read: {answer or f'no response within {READ_TIMEOUT:g} s'}"
+            judge.unsure(ClusterSubject(name), reason)
         else:
             results[name] = answer
     return results

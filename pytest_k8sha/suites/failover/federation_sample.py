@@ -142,19 +142,15 @@ def _namespace(name: str) -> Object:
 def temporary_sample(engine: FederationEngine, feature: Feature | None = None) -> Iterator[Sample]:
     """Raises `NotEvaluated` without an engine that has a hub and the feature. Deletes the objects after the block."""
     if not isinstance(engine, HubEngine):
-        raise NotEvaluated(
-            f"the engine {engine.name} has no hub",
-            remedy="name an engine in the federation plan: see docs/multi-cluster.md",
-        )
+        problem = f"the engine {engine.name} has no hub"
+        raise NotEvaluated(problem, remedy="name an engine in the federation plan: see docs/multi-cluster.md")
     distinct(engine.clusters)
     members = members_of(engine, engine.clusters)
     if feature:
         engine.require(feature)
     if unknown := sorted(members.keys() - set(engine.members())):
-        raise Inconclusive(
-            f"the hub {engine.hub.name} has no member {', '.join(map(engine.id_of, unknown))}",
-            remedy="give the hub's name for the cluster under `ids` in the federation plan",
-        )
+        problem = f"the hub {engine.hub.name} has no member {', '.join(map(engine.id_of, unknown))}"
+        raise Inconclusive(problem, remedy="give the hub's name for the cluster under `ids` in the federation plan")
     sample = Sample(engine, members, nonce("k8sha-share"))
     try:
         yield sample
@@ -206,9 +202,7 @@ def outage(cluster: Cluster, plan: Plan) -> cluster_faults.Losing:
         experiment.engine = _PlannedOutage(cluster, part, {"path": loss}, folder)
         return experiment
     if cluster.provider.faults(cluster.state) is None:
-        raise NotEvaluated(
-            f"k8sha cannot stop cluster {cluster.name}, which it did not create",
-            remedy=f"add outages: {{{cluster.name}: {{lose: COMMAND, restore: COMMAND}}}} to the federation plan",
-        )
+        remedy = f"add outages: {{{cluster.name}: {{lose: COMMAND, restore: COMMAND}}}} to the federation plan"
+        raise NotEvaluated(f"k8sha cannot stop cluster {cluster.name}, which it did not create", remedy=remedy)
     part = cluster_faults.Part("cluster", title, COMPONENTS)
     return cluster_faults.experiment(cluster, Member(priority=1), part, folder)

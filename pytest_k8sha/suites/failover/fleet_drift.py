@@ -79,7 +79,6 @@ def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dic
             description = "; ".join(detail.seen for detail in details)
             judge.bad(f"{details[0].subject} in {name}", seen=description, code=code, about=key)
         if not by_object:
-            judge.ok(
-                f"{object_set} in {name}", f"{len(objects)} objects" + (f", as in {first}" if name != first else "")
-            )
+            observation = f"{len(objects)} objects" + (f", as in {first}" if name != first else "")
+            judge.ok(f"{object_set} in {name}", observation)
     return [{"set": set_plan.name, **difference.as_dict()} for difference in differences]

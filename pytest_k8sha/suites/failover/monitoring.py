@@ -194,12 +194,8 @@ def _judge_server(judge: Judge, server: MetricsServer, plan: MonitoringPlan) -> 
     client = server.connect()
     rules = client.rules()
     if problem := client.reload_problem():
-        judge.bad(
-            ObjectRef.for_name(server.url),
-            seen=problem,
-            remedy="see its log for the invalid file",
-            code="reload-failed",
-        )
+        remedy = "see its log for the invalid file"
+        judge.bad(ObjectRef.for_name(server.url), seen=problem, remedy=remedy, code="reload-failed")
     for rule, missing in zip(rules, client.missing_series(rules, plan.rules.history, plan.rules.optional), strict=True):
         subject = ObjectRef.for_name(f"rule {rule.group}/{rule.name} of {server.url}")
         if rule.error:

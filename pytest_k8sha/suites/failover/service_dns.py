@@ -139,9 +139,8 @@ def balanced(entries: Iterable[Mapping[str, Any]]) -> set[str]:
             try:
                 resolved.update(_resolve(str(host)))
             except socket.gaierror as error:
-                raise Inconclusive(
-                    f"its load balancer {host} does not resolve from this machine: {error.strerror}"
-                ) from error
+                problem = f"its load balancer {host} does not resolve from this machine: {error.strerror}"
+                raise Inconclusive(problem) from error
     return resolved
 
 
@@ -208,9 +207,8 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
     if not foreign:
         description = ", ".join(f"{a} of {' and '.join(owners[a])}" for a in resolved.addresses)
         if any({*owners[a]} - {*allowed} for a in resolved.addresses):  # for example, overlapping networks
-            judge.unsure(
-                resolved, f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}"
-            )
+            explanation = f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}"
+            judge.unsure(resolved, explanation)
         else:
             judge.ok(resolved, f"resolves to {description}")
         return
@@ -220,9 +218,7 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
         judge.unsure(resolved, reason)
         return
     description = ", ".join(f"{a} of {' and '.join(owners.get(a, ['no cluster of the fleet']))}" for a in foreign)
+    observation = f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}"
     judge.bad(
-        resolved,
-        seen=f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}",
-        name=resolved.ref.name,
-        code="unexpected-address:" + ",".join(sorted(foreign)),
+        resolved, seen=observation, name=resolved.ref.name, code="unexpected-address:" + ",".join(sorted(foreign))
     )

@@ -41,10 +41,8 @@ _failover_check = partial(_check, causes=[Cause("failover-fails")])
 def require_ledger(no_ledger: str) -> None:
     """Raises `NotEvaluated` for a service that takes no writes."""
     if no_ledger:
-        raise NotEvaluated(
-            f"the service has no ledger ({no_ledger})",
-            remedy="make service.url accept numbered writes, as `k8sha schema failover` describes",
-        )
+        remedy = "make service.url accept numbered writes, as `k8sha schema failover` describes"
+        raise NotEvaluated(f"the service has no ledger ({no_ledger})", remedy=remedy)
 
 
 def skip_data_loss(judge: Judge, trial: Trial) -> None:
@@ -168,14 +166,11 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
     for clients, loss in {**during_fault, **require_losses(trial)}.items():
         judge.measure(f"writes acknowledged to {clients}", loss.acknowledged, "writes")
         judge.measure(f"writes lost of {clients}", len(loss.lost), "writes")
+        subject = f"what was written by {clients}"
+        rule = "every acknowledged write is stored once and unchanged"
+        remedy = "no rollback explains this: check the replication between the members"
         judge.that(
-            not loss.altered,
-            f"what was written by {clients}",
-            seen=str(loss),
-            rule="every acknowledged write is stored once and unchanged",
-            remedy="no rollback explains this: check the replication between the members",
-            name=clients,
-            code="data-altered",
+            not loss.altered, subject, seen=str(loss), rule=rule, remedy=remedy, name=clients, code="data-altered"
         )
         within(
             judge,
@@ -205,9 +200,8 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
     have been a failure."""
     judge = about(judge, None)
     if not trial.recovery().bounded:
-        judge.bad(
-            "users", seen="they were not served again, so their errors are unbounded", code="service-not-restored"
-        )
+        observation = "they were not served again, so their errors are unbounded"
+        judge.bad("users", seen=observation, code="service-not-restored")
         return
     end = trial.fault.start + goals.window
     for operation, measured in trial.outages.items():
@@ -308,13 +302,9 @@ def data_kept(judge: Judge, trial: Trial) -> None:
     if not failback and not primary_writes:
         judge.unsure("failback", f"{trial.first} is reported as active, but accepted no further user write")
         return
-    judge.that(
-        bool(primary_writes),
-        f"{trial.first}, after the failback",
-        seen=f"acknowledged {len(primary_writes)} writes",
-        name=trial.first,
-        code="no-writes-after-failback",
-    )
+    subject = f"{trial.first}, after the failback"
+    observation = f"acknowledged {len(primary_writes)} writes"
+    judge.that(bool(primary_writes), subject, seen=observation, name=trial.first, code="no-writes-after-failback")
     lost_writes = sorted(standby_writes.keys() & {*loss.lost, *loss.corrupt})
     summary = f"{len(lost_writes)} of {len(standby_writes)} writes are lost"
     remedy = f"bring {trial.first} up to date before it serves"

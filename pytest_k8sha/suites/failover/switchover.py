@@ -67,9 +67,8 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
     before = trial.returned.fault.start if trial.returned else float("inf")
     terms = writer_terms([ack for ack in trial.acks["users"] if ack.settled < before])
     if len(terms) < 2:
-        judge.unsure(
-            "the first failover", f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time"
-        )
+        explanation = f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time"
+        judge.unsure("the first failover", explanation)
         return
     if len(terms) > 2:
         after = terms[2].first.settled - terms[1].first.settled
@@ -85,9 +84,8 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
         reason = f"the second fault lasted {trial.held:.1f} times as long as the first failover took: too short to tell"
         judge.unsure("a second failover", reason)
         return
-    judge.ok(
-        "a second failover", f"none, though the second fault lasted {trial.held:.1f} times as long as the first took"
-    )
+    observation = f"none, though the second fault lasted {trial.held:.1f} times as long as the first took"
+    judge.ok("a second failover", observation)
 
 
 @_check(
@@ -192,10 +190,7 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
         skip_data_loss(judge, trial)
         return
     for clients, loss in require_losses(trial).items():
+        subject = f"what was written by {clients}"
         judge.that(
-            loss.clean,
-            f"what was written by {clients}",
-            seen=str(loss),
-            name=clients,
-            code="data-altered" if loss.altered else "writes-lost",
+            loss.clean, subject, seen=str(loss), name=clients, code="data-altered" if loss.altered else "writes-lost"
         )

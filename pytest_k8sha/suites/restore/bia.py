@@ -95,12 +95,9 @@ def feasible(judge: Judge, bia: Bia) -> None:
             _recovers_in_time(judge, service, bia.scenarios)
             continue
         if strategy is None:
-            judge.bad(
-                ObjectRef.for_name(service.name),
-                seen="no recovery strategy is named",
-                remedy="name one in recovery_strategies",
-                code="no-recovery-strategy",
-            )
+            observation = "no recovery strategy is named"
+            remedy = "name one in recovery_strategies"
+            judge.bad(ObjectRef.for_name(service.name), seen=observation, remedy=remedy, code="no-recovery-strategy")
             continue
         rto, rpo = impact.BEST[strategy]
         capability = f"{strategy} gives an RTO of {rto:g} s and an RPO of {rpo:g} s at best"
@@ -115,12 +112,11 @@ def feasible(judge: Judge, bia: Bia) -> None:
 
 def _recovers_in_time(judge: Judge, service: impact.Service, scenarios: Sequence[impact.Scenario]) -> None:
     for scenario in scenarios:
+        subject = ObjectRef.for_name(f"{service.name}: {scenario.scenario}")
+        observation = f"the recovery takes an estimated {scenario.estimated_rto:g} s, and the RTO is {service.rto:g} s"
+        remedy = "use a faster recovery strategy, or relax the objective"
         judge.that(
-            scenario.estimated_rto <= service.rto,
-            ObjectRef.for_name(f"{service.name}: {scenario.scenario}"),
-            seen=f"the recovery takes an estimated {scenario.estimated_rto:g} s, and the RTO is {service.rto:g} s",
-            remedy="use a faster recovery strategy, or relax the objective",
-            code="scenario-exceeds-rto",
+            scenario.estimated_rto <= service.rto, subject, seen=observation, remedy=remedy, code="scenario-exceeds-rto"
         )
 
 
@@ -184,10 +180,8 @@ def available(judge: Judge, bia: Bia, records: Sequence[Path], observed: float) 
         raise NotEvaluated("no service of the BIA file promises an availability", remedy="availability: 0.999")
     recoveries = reliability.recoveries(records)
     if not recoveries or not observed:
-        raise NotEvaluated(
-            "the number of failures and the observation period are unknown",
-            remedy="records: [FILE] and observed: 90d in the plan",
-        )
+        problem = "the number of failures and the observation period are unknown"
+        raise NotEvaluated(problem, remedy="records: [FILE] and observed: 90d in the plan")
     computed = reliability.reliability([recovery.took for recovery in recoveries], observed)
     for name, value, unit in (
         ("MTTR", computed.mttr, "s"),

@@ -77,10 +77,8 @@ def restore(
     """Tests every application of the plan that names a claim. Raises `NotEvaluated` if none does."""
     dump_plans = [plan for plan in plans if plan.claim]
     if not dump_plans:
-        raise NotEvaluated(
-            "the restore plan names no application with the claim that its dumps are written to",
-            remedy="name both in `applications` of the restore plan",
-        )
+        problem = "the restore plan names no application with the claim that its dumps are written to"
+        raise NotEvaluated(problem, remedy="name both in `applications` of the restore plan")
     with ThreadPoolExecutor(MAX_PARALLEL) as pool:
         for plan_judge in pool.map(partial(_test_dump, cluster, declared, judge), dump_plans):
             judge.findings += plan_judge.findings
@@ -167,10 +165,8 @@ def attempt(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDat
     pod = next(member_pod for member_pod in database.pods() if member_pod["metadata"]["name"] == primary)
     before = database.digests(primary, plan)
     if not any(table.rows for table in before.values()):
-        raise Inconclusive(
-            f"{database} has no rows to restore in the database that the plan names",
-            remedy="set `database` of the application in the restore plan",
-        )
+        message = f"{database} has no rows to restore in the database that the plan names"
+        raise Inconclusive(message, remedy="set `database` of the application in the restore plan")
     database.lagging(MAX_REPLICATION_LAG)  # jobs often dump a replica, so let the replicas catch up
     with rerun(cluster, plan) as claim:
         trial = Trial(before, database.digests(primary, plan, before))

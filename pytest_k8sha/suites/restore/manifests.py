@@ -113,12 +113,9 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
         count = (
             count_by_qualified_kind[kind] if kind in older else max(count_by_qualified_kind[kind], count_by_kind[kind])
         )
+        remedy = "include this kind in the backup"
         judge.that(
-            count > 0,
-            ObjectRef.for_name(f"kind {kind}"),
-            seen=f"{count} objects",
-            remedy="include this kind in the backup",
-            code="kind-missing",
+            count > 0, ObjectRef.for_name(f"kind {kind}"), seen=f"{count} objects", remedy=remedy, code="kind-missing"
         )
 
 
@@ -218,9 +215,8 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
     inspection.must_be_named()
     about = inspection.good.about
     if not about:
-        raise NotEvaluated(
-            f"the backup {inspection.path.name} has no metadata.json from `k8sha backup`, so its age is unknown"
-        )
+        problem = f"the backup {inspection.path.name} has no metadata.json from `k8sha backup`, so its age is unknown"
+        raise NotEvaluated(problem)
     ref = ObjectRef.for_name("backup")
     uid, cluster_uid = about["cluster"]["uid"], cluster.capabilities.uid
     if uid and cluster_uid:
@@ -231,9 +227,8 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
         )
     else:
         # The UID is empty if the request for it failed.
-        judge.unsure(
-            "origin", f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system", about=ref
-        )
+        reason = f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system"
+        judge.unsure("origin", reason, about=ref)
     times = [seconds_of(about[key]) for key in ("started", "completed")]
     # A backup takes time, so its age is an interval that reaches back to its start.
     begun = Interval(times[0], max(times))
@@ -275,13 +270,8 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
         judge.unsure(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
     for key, why in sorted(fresh.items()):
         judge.skip(key, why)
-    completeness.report(
-        judge,
-        comparison,
-        extra_allowed=True,
-        remedy="include this object in the backup",
-        remedy_of_different="create a new backup",
-    )
+    remedy = "include this object in the backup"
+    completeness.report(judge, comparison, extra_allowed=True, remedy=remedy, remedy_of_different="create a new backup")
 
 
 @check(

@@ -37,16 +37,11 @@ def rerun(cluster: Cluster, plan: ApplicationPlan) -> Iterator[str]:
     job = manifest(cronjob, plan, claim["metadata"]["name"], cluster.run.labels)
     with temporary_object(claims, claim, plan.namespace) as claim_name:
         with temporary_object(jobs, job, plan.namespace) as name:
-            last = eventually(
-                lambda: ended(jobs.get(name, plan.namespace)) or {},
-                what=f"the backup job {plan.namespace}/{name} ends",
-                timeout=plan.takes,
-            )
+            goal = f"the backup job {plan.namespace}/{name} ends"
+            last = eventually(lambda: ended(jobs.get(name, plan.namespace)) or {}, what=goal, timeout=plan.takes)
         if last["type"] == "Failed":
-            raise Inconclusive(
-                f"the job of CronJob {plan} failed when it was run with an empty claim: {why(last)}",
-                remedy="run it by hand with an empty claim, and read its log",
-            )
+            problem = f"the job of CronJob {plan} failed when it was run with an empty claim: {why(last)}"
+            raise Inconclusive(problem, remedy="run it by hand with an empty claim, and read its log")
         yield claim_name
 
 

@@ -71,10 +71,8 @@ def restore(
 ) -> None:
     """Tests every application that names a claim or a bucket. Raises `NotEvaluated` if none does."""
     if not any(plan.claim or plan.bucket for plan in plans):
-        raise NotEvaluated(
-            "the restore plan names no application with the claim or bucket that its dumps are stored in",
-            remedy="set `claim` or `bucket` in `applications` of the restore plan",
-        )
+        problem = "the restore plan names no application with the claim or bucket that its dumps are stored in"
+        raise NotEvaluated(problem, remedy="set `claim` or `bucket` in `applications` of the restore plan")
     trials = [_Trial(Judge(judge.rule, judge.remedy, namespace=plan.namespace), cluster, plan, rto) for plan in plans]
     parallel_map(lambda trial: trial.run(declared), trials, workers=MAX_PARALLEL)
     for trial in trials:

@@ -59,10 +59,8 @@ def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> Non
     names none."""
     restored_plans = [plan for plan in plans if plan.restored]
     if not restored_plans:
-        raise NotEvaluated(
-            "the restore plan names no claim that was restored from a backup",
-            remedy="restore a claim into the namespace of its source, and name both in `volumes` of the restore plan",
-        )
+        remedy = "restore a claim into the namespace of its source, and name both in `volumes` of the restore plan"
+        raise NotEvaluated("the restore plan names no claim that was restored from a backup", remedy=remedy)
     for plan in restored_plans:
         claim = ObjectRef("PersistentVolumeClaim", plan.restored, plan.namespace)
         subject = Subject(f"claim {plan.namespace}/{plan.restored}", claim)
@@ -81,10 +79,8 @@ def _backup_time(cluster: Cluster, plan: VolumePlan) -> float | None:
     claim = cluster.resource("v1", "PersistentVolumeClaim").get(plan.restored, plan.namespace)
     source = claim["spec"].get("dataSource") or {}
     if (source.get("kind"), source.get("name")) == ("PersistentVolumeClaim", plan.claim):
-        raise Inconclusive(
-            f"it is a clone of {plan.claim} itself, so it proves nothing about the backups",
-            remedy="restore a backup into a claim, and name that one",
-        )
+        problem = f"it is a clone of {plan.claim} itself, so it proves nothing about the backups"
+        raise Inconclusive(problem, remedy="restore a backup into a claim, and name that one")
     if plan.taken:
         return plan.taken.timestamp()
     for known in CLAIM_SOURCES:

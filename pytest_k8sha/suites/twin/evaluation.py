@@ -53,10 +53,8 @@ class Evaluation:
         unread, lists = self._about.unread, self._cluster.snapshot
         needed = {name for checks, names in _SERVER_READS.items() if self._check.startswith(checks) for name in names}
         if missing := [name for name in needed if name in unread or f"*.{name.partition('.')[2]}" in unread]:
-            raise Inconclusive(
-                f"the copy lacks the source's {listed(name.partition('.')[0] for name in missing)}",
-                remedy=remedy_for(unread.get(min(missing), "")),
-            )
+            problem = f"the copy lacks the source's {listed(name.partition('.')[0] for name in missing)}"
+            raise Inconclusive(problem, remedy=remedy_for(unread.get(min(missing), "")))
         if any(lists.cached(k.api_version, k.kind) is not None for k in self._cluster.kinds if k.qualified in unread):
             lists.forget()
         self._cluster.guard.observer = self._log

@@ -79,10 +79,8 @@ class ChaosMesh:
         selections = [(part, Selection.of(part.spec, mesh.namespace)) for part in mesh.parts]
         unknown_fields = sorted({name for _, selection in selections for name in selection.unknown})
         if unknown_fields:
-            raise UsageError(
-                f"{mesh.order.name}: its selector has unsupported fields, so its targets cannot be determined",
-                value=", ".join(unknown_fields),
-            )
+            problem = f"{mesh.order.name}: its selector has unsupported fields, so its targets cannot be determined"
+            raise UsageError(problem, value=", ".join(unknown_fields))
         peers = {n: Selection.of(p.far, mesh.namespace) for n, p in enumerate(mesh.parts) if p.far is not None}
         namespaces = {space for _, selection in selections for space in selection.namespaces}
         per_pod_kinds = {CHILDREN[part.kind] for part in mesh.parts if part.kind in CHILDREN}

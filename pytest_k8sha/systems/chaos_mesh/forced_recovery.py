@@ -104,10 +104,8 @@ class ForcedRecovery:
         escalation = (("delete", self._delete), ("touch", self._touch), ("finalizer", self._finalizer))
         if not any(self._step(name, act) for name, act in escalation):
             steps = "; ".join(map(str, self.steps.done))
-            raise NotUndone(
-                f"{self} still exists: {steps}",
-                remedy="check the Chaos Mesh controller; its webhooks reject changes while it is down",
-            )
+            remedy = "check the Chaos Mesh controller; its webhooks reject changes while it is down"
+            raise NotUndone(f"{self} still exists: {steps}", remedy=remedy)
         if self.kind in PARENT_KINDS:
             self._recover_children()
         leftovers = MeshLeftovers(self.client, self.kind, f"{self.namespace}/{self.name}", self.steps)
@@ -145,10 +143,9 @@ class ForcedRecovery:
         except ApiError as error:
             if error.status != 403:
                 raise
-            raise NotUndone(
-                f"{self} is gone, but its child experiments may still be running: {error}",
-                remedy="allow this identity to list its child experiments, then run `k8sha recover`",
-            ) from error
+            problem = f"{self} is gone, but its child experiments may still be running: {error}"
+            remedy = "allow this identity to list its child experiments, then run `k8sha recover`"
+            raise NotUndone(problem, remedy=remedy) from error
         for kind, meta in children:
             if kind != NODE:
                 reference = kind, self.namespace, meta["name"], meta["uid"]
@@ -218,10 +215,8 @@ class ForcedRecovery:
             timeout = CONTROLLER_TIMEOUT * self.steps.wait
             await_no_problem(look, goal="a Chaos Mesh controller is active", timeout=timeout, interval=0.5)
         except WaitTimeout as error:
-            raise NotUndone(
-                f"{self} cannot be undone: {error}",
-                remedy="restore the Chaos Mesh controller, then run `k8sha recover`",
-            ) from error
+            problem = f"{self} cannot be undone: {error}"
+            raise NotUndone(problem, remedy="restore the Chaos Mesh controller, then run `k8sha recover`") from error
         return True
 
     def _gone(self, seconds: float) -> bool:

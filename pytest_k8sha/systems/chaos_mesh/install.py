@@ -123,17 +123,12 @@ def usable(
     if installation.health:
         raise Inconclusive(f"{name} would not be injected: {installation.health}")
     if installation.only and set(spaces) - {installation.only}:
-        raise Inconclusive(
-            f"{name} would not be injected: this Chaos Mesh is restricted to the namespace {installation.only}",
-            value=", ".join(sorted(spaces)),
-        )
+        problem = f"{name} would not be injected: this Chaos Mesh is restricted to the namespace {installation.only}"
+        raise Inconclusive(problem, value=", ".join(sorted(spaces)))
     closed = [space for space in sorted(spaces) if installation.filters and not _is_open(cluster, space)]
     if closed:
-        raise Inconclusive(
-            f"{name} would not be injected: the controller filters namespaces, and some are not enabled for it",
-            value=", ".join(closed),
-            remedy=f"annotate the namespace with {ALLOWED}=enabled",
-        )
+        problem = f"{name} would not be injected: the controller filters namespaces, and some are not enabled for it"
+        raise Inconclusive(problem, value=", ".join(closed), remedy=f"annotate the namespace with {ALLOWED}=enabled")
     if _may(cluster, "*", "*", ""):
         return installation  # usually an administrator: one request instead of a dozen
     refused = [

@@ -147,9 +147,8 @@ class MeshLeftovers:
             return not pending
 
         with suppress(WaitTimeout):
-            eventually(
-                look, what=f"the daemons reconcile their {resource.kind.kind}", timeout=DAEMON_TIMEOUT * self.steps.wait
-            )
+            goal = f"the daemons reconcile their {resource.kind.kind}"
+            eventually(look, what=goal, timeout=DAEMON_TIMEOUT * self.steps.wait)
         return pending
 
     def _pending_reason(self, resource: Resource, meta: Object) -> str:
@@ -200,10 +199,8 @@ class MeshLeftovers:
         self.steps.add("replace", began, f"Pod {key} was replaced: {why}")
 
     def _not_replaced(self, key: str, why: str) -> NotUndone:
-        return NotUndone(
-            f"{self.kind} {self.source} is gone, but the pod {key} may still be affected: {why}",
-            remedy=f"delete the pod {key}",
-        )
+        problem = f"{self.kind} {self.source} is gone, but the pod {key} may still be affected: {why}"
+        return NotUndone(problem, remedy=f"delete the pod {key}")
 
 
 def _key(meta: Object) -> str:

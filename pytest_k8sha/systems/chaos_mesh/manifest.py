@@ -54,20 +54,15 @@ class MeshObject:
         unsupported = [part.kind for part in parts(manifest) if part.kind not in POD_KINDS]
         if unsupported or not parts(manifest):
             kinds = ", ".join(unsupported) or str(manifest.get("kind"))
-            raise UsageError(
-                f"{order.name}: {kinds} acts on no pod, so its effect cannot be verified", allowed=POD_KINDS
-            )
+            problem = f"{order.name}: {kinds} acts on no pod, so its effect cannot be verified"
+            raise UsageError(problem, allowed=POD_KINDS)
         if block.count is not None or block.percent is not None:
-            raise UsageError(
-                f"{order.name}: the manifest sets the number of targets, so count and percent would be ignored",
-                remedy="write mode: fixed or fixed-percent, and value, in the manifest",
-            )
+            problem = f"{order.name}: the manifest sets the number of targets, so count and percent would be ignored"
+            raise UsageError(problem, remedy="write mode: fixed or fixed-percent, and value, in the manifest")
         remote = [part.kind for part in parts(manifest) if part.spec.get("remoteCluster")]
         if remote:
-            raise UsageError(
-                f"{order.name}: its {remote[0]} acts on another cluster (remoteCluster), which is not observed",
-                remedy="run it on that cluster",
-            )
+            problem = f"{order.name}: its {remote[0]} acts on another cluster (remoteCluster), which is not observed"
+            raise UsageError(problem, remedy="run it on that cluster")
         return cls(order, manifest, once)
 
     @property
@@ -125,11 +120,8 @@ class MeshObject:
                 continue
             length = units.duration(str(text))
             if length is None or length <= 0:
-                raise UsageError(
-                    f"{self.order.name}: the duration is invalid, so the fault would never end",
-                    value=text,
-                    remedy="write 90s",
-                )
+                problem = f"{self.order.name}: the duration is invalid, so the fault would never end"
+                raise UsageError(problem, value=text, remedy="write 90s")
             if not part.host and length / units.SECOND < spec.hold:
                 raise UsageError(
                     f"{self.order.name}: Chaos Mesh would end the fault before the hold of {spec.hold:g} s is over",

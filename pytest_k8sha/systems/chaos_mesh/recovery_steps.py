@@ -82,7 +82,5 @@ class RecoverySteps:
                 describe=lambda _: "they do not answer",
             )
         except WaitTimeout as error:
-            raise NotUndone(
-                f"{subject} cannot be changed: {error}",
-                remedy="restore the Chaos Mesh controller, then run `k8sha recover`",
-            ) from error
+            problem = f"{subject} cannot be changed: {error}"
+            raise NotUndone(problem, remedy="restore the Chaos Mesh controller, then run `k8sha recover`") from error

@@ -76,11 +76,8 @@ def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file
         reader.run("sync", timeout=plan.takes)  # a snapshot contains only flushed data
     with temporary_object(snapshots, _snapshot(cluster, plan), namespace) as name:
         grace_period = clock.Deadline(ERROR_GRACE_PERIOD)
-        eventually(
-            lambda: _usable(snapshots.get(name, namespace), grace_period),
-            what=f"the snapshot {namespace}/{name} is ready to use",
-            timeout=plan.takes,
-        )
+        goal = f"the snapshot {namespace}/{name} is ready to use"
+        eventually(lambda: _usable(snapshots.get(name, namespace), grace_period), what=goal, timeout=plan.takes)
         source = {"apiGroup": API.partition("/")[0], "kind": "VolumeSnapshot", "name": name}
         size = str((snapshots.get(name, namespace).get("status") or {}).get("restoreSize") or "")
         claim_body = claim_like(claims.get(plan.claim, namespace), "k8sha-restored", source, size=size)

@@ -13,7 +13,7 @@ from pytest_k8sha.core import commands, processes
 from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.disaster_recovery.backup.plan import BUMP
 from pytest_k8sha.extension import EnvironmentFailure, Impact, Inconclusive, K8shaError, eventually
-from pytest_k8sha.systems.etcd.gateway import Gateway, MemberGone
+from pytest_k8sha.systems.etcd.gateway import Gateway
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Tools
@@ -115,6 +115,3 @@ def member(tools: Tools, data: Path, journal: Journal | None = None) -> Iterator
         program.end(_GRACE)
         if journal:
             journal.gone([entry])
-
-
-__all__ = ["BUMP", "MemberGone", "Unrestorable", "Untried", "member", "restore"]

@@ -52,10 +52,9 @@ class KcpModel(GuestModel):
 
     def install(self, guest: Guest) -> None:
         client = _as_host_administrator(guest).client(guest.cluster, guest.guard(), "administrator")
+        goal = f"Workspace {guest.name} is ready"
         eventually(
-            lambda: value_at(self.find(guest), "status.phase") == "Ready",
-            what=f"Workspace {guest.name} is ready",
-            timeout=guest.options.timeout,
+            lambda: value_at(self.find(guest), "status.phase") == "Ready", what=goal, timeout=guest.options.timeout
         )
         binding = {
             "metadata": {"name": f"{guest.name}-admin"},

@@ -50,10 +50,8 @@ def require_prerequisites(engine: str = "") -> list[Prerequisite]:
     needs = preflight(engine)
     missing = [need for need in needs if need.needed and not need.ok]
     if missing:
-        raise EnvironmentFailure(
-            "kind cannot be used here: " + "; ".join(f"{need.what}: {need.detail}" for need in missing),
-            remedy="; ".join(need.remedy for need in missing),
-        )
+        problem = "kind cannot be used here: " + "; ".join(f"{need.what}: {need.detail}" for need in missing)
+        raise EnvironmentFailure(problem, remedy="; ".join(need.remedy for need in missing))
     return [need for need in needs if not need.ok]
 
 

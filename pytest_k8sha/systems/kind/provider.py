@@ -208,23 +208,16 @@ class KindProvider(Provider):
             tails = logs.tails() if is_ours else {}
             remains = self._clear(request.place, kind, cluster)
             if remains:
-                raise StartFailed(
-                    f"the cluster {request.name} did not start: {error}; and {remains.problem}",
-                    logs=tails,
-                    remedy=remains.remedy,
-                    left=True,
-                ) from error
+                problem = f"the cluster {request.name} did not start: {error}; and {remains.problem}"
+                raise StartFailed(problem, logs=tails, remedy=remains.remedy, left=True) from error
             if isinstance(error, ProgramFailed) and (cause := command.pull_failure(str(error))):
-                raise StartFailed(
-                    f"the cluster {request.name} did not start: {cause}",
-                    logs=tails,
-                    remedy=f"name a node image that the engine has or can pull: {request.name}=kind,image=IMAGE",
-                ) from error
+                problem = f"the cluster {request.name} did not start: {cause}"
+                remedy = f"name a node image that the engine has or can pull: {request.name}=kind,image=IMAGE"
+                raise StartFailed(problem, logs=tails, remedy=remedy) from error
             if isinstance(error, (ProgramFailed, WaitTimeout)):
+                problem = f"the cluster {request.name} did not start: {error}"
                 raise StartFailed(
-                    f"the cluster {request.name} did not start: {error}",
-                    logs=tails,
-                    remedy=start_remedy(str(error), tails.values(), warnings),
+                    problem, logs=tails, remedy=start_remedy(str(error), tails.values(), warnings)
                 ) from error
             raise
         return state
@@ -270,9 +263,8 @@ class KindProvider(Provider):
             raise EnvironmentFailure(f"{kind.engine.name} shows no node container of the cluster that kind created")
         request.progress(f"waiting for {node_count} nodes")
         left = max(deadline.left, 5.0)
-        wait.eventually(
-            lambda: _ready(client), what=f"{node_count} nodes are Ready", timeout=left, accept=lambda n: n == node_count
-        )
+        goal = f"{node_count} nodes are Ready"
+        wait.eventually(lambda: _ready(client), what=goal, timeout=left, accept=lambda n: n == node_count)
         accounts = "/api/v1/namespaces/default/serviceaccounts/default"
         wait.eventually(lambda: client.get(accounts), what="the default ServiceAccount exists", timeout=left)
         wait.eventually(

@@ -109,13 +109,10 @@ def _failed_backup(volume: Object, backup: Object | None) -> Iterator[Finding]:
     if backup and backup["status"]["state"] == "Error":
         name = backup["metadata"]["name"]
         error = redact_text(backup["status"].get("error", "no reason is given"))[:200]
-        yield Finding.failed(
-            volume,
-            f"its newest Backup {name} failed: {error}",
-            rule="the newest backup of a volume succeeded",
-            remedy=f"resolve the error in the status of Backup {name}, and create a new backup",
-            code="backup-failed",
-        )
+        observation = f"its newest Backup {name} failed: {error}"
+        rule = "the newest backup of a volume succeeded"
+        remedy = f"resolve the error in the status of Backup {name}, and create a new backup"
+        yield Finding.failed(volume, observation, rule=rule, remedy=remedy, code="backup-failed")
 
 
 def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[Finding]:
@@ -134,13 +131,10 @@ def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[
     else:
         problem = "" if value_at(by_name[name], "status.available") else "is unavailable"
     if problem:
-        yield Finding.failed(
-            volume,
-            f"its BackupTarget {name} {problem}, so its backups fail",
-            rule="the BackupTarget of a volume with a backup job is available",
-            remedy=f"check the URL, the credentials and the conditions of BackupTarget {name}",
-            code="backup-target-unavailable",
-        )
+        observation = f"its BackupTarget {name} {problem}, so its backups fail"
+        rule = "the BackupTarget of a volume with a backup job is available"
+        remedy = f"check the URL, the credentials and the conditions of BackupTarget {name}"
+        yield Finding.failed(volume, observation, rule=rule, remedy=remedy, code="backup-target-unavailable")
 
 
 def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]:
@@ -158,13 +152,10 @@ def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]:
             message = f"the schedule {spec.get('cron')!r} of job {name} is invalid or never runs"
             yield Finding.inconclusive(volume, message)
         elif age(since) > limit:
-            yield Finding.failed(
-                volume,
-                describe(last, f"job {name}", spec["cron"], limit),
-                rule="the last backup of a volume is as recent as the schedule of its job implies",
-                remedy=f"read the logs of the pods of CronJob {name}, and the status of the volume's Backups",
-                code="backup-overdue",
-            )
+            observation = describe(last, f"job {name}", spec["cron"], limit)
+            rule = "the last backup of a volume is as recent as the schedule of its job implies"
+            remedy = f"read the logs of the pods of CronJob {name}, and the status of the volume's Backups"
+            yield Finding.failed(volume, observation, rule=rule, remedy=remedy, code="backup-overdue")
             return
 
 

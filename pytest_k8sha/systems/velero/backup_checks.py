@@ -72,9 +72,8 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     for name in plan.namespaces:
         judge.control(any(key.namespace == name for key in present), f"the namespace {name} holds objects")
     for kind in plan.cluster_scoped:
-        judge.control(
-            any(key.kind == kind for key in present), f"the cluster holds a {kind} that belongs in the backup"
-        )
+        control = f"the cluster holds a {kind} that belongs in the backup"
+        judge.control(any(key.kind == kind for key in present), control)
     expected_objects = {}
     for key, obj in sorted(present.items()):
         if key.kind in plan.excluded:

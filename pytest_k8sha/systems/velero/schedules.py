@@ -66,9 +66,8 @@ def omissions_of(
         if not all(
             c.takes(resource, plan.labels) and (resource or known_resources >= {*c.excluded}) for c in chosen.values()
         ):
-            judge.unsure(
-                ObjectRef.for_name(f"kind {kind}"), f"a schedule may leave it out, and it could not be read: {reason}"
-            )
+            subject = ObjectRef.for_name(f"kind {kind}")
+            judge.unsure(subject, f"a schedule may leave it out, and it could not be read: {reason}")
     populated = set[str]()
     pods = [obj for key, obj in live.items() if (key.group, key.kind) == ("", "Pod")]
     for key, obj in sorted(live.items()):

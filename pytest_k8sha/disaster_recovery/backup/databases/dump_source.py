@@ -41,10 +41,8 @@ def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Obj
         if len(choice) == 1:
             return choice[0]
     names = ", ".join(map(_full_name, databases)) or "none"
-    raise Inconclusive(
-        f"one {operators.engines()} is expected in {plan.namespace}; found: {names}",
-        remedy="name it as `system` of the application in the restore plan",
-    )
+    problem = f"one {operators.engines()} is expected in {plan.namespace}; found: {names}"
+    raise Inconclusive(problem, remedy="name it as `system` of the application in the restore plan")
 
 
 def job_pod_spec(cronjob: Object) -> Object:

@@ -93,10 +93,9 @@ class ScratchPod:
         server, command = self.server, ["sh", "-c", _LIST]
         done = execute(server.cluster.client, server.pod, server.namespace, command, container=FILES, timeout=120)
         if done.code:
-            raise Inconclusive(
-                f"the claim {self.plan.claim} cannot be read: {done.stderr.strip()[-300:]}",
-                remedy="if a program is missing, set `image` of the application in the restore plan",
-            )
+            problem = f"the claim {self.plan.claim} cannot be read: {done.stderr.strip()[-300:]}"
+            remedy = "if a program is missing, set `image` of the application in the restore plan"
+            raise Inconclusive(problem, remedy=remedy)
         now, *lines = done.stdout.splitlines()
         matches = [re.fullmatch(r"(\d+) (\d+) \./(.+)", line) for line in lines]
         return [StoredFile(match[3], int(match[2]), int(match[1])) for match in matches if match], float(now)

@@ -77,10 +77,8 @@ def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Res
     restorable = {key: obj for key, obj in backup.objects.items() if not normalize.skipped(obj)}
     if not restorable:
         left = "; ".join(f"{key}: {normalize.skipped(obj)}" for key, obj in sorted(backup.objects.items())[:3])
-        raise UsageError(
-            f"the backup {backup.path.name} contains no restorable objects ({left})",
-            remedy="back up the objects that users created, with `k8sha backup manifests`",
-        )
+        problem = f"the backup {backup.path.name} contains no restorable objects ({left})"
+        raise UsageError(problem, remedy="back up the objects that users created, with `k8sha backup manifests`")
     if not overwrite:
         current, _ = inventory(cluster)
         # Objects that every cluster creates, such as the default ServiceAccount, are not conflicts.

@@ -120,7 +120,6 @@ def status_of(text: str, names: Collection[str], source: str) -> Status:
     else:
         status = Status(str(data))
     if status.active not in names:
-        raise MechanismFailed(
-            f"{source} names no member", value=stripped[:200], remedy=f"one of {', '.join(names)} is expected"
-        )
+        remedy = f"one of {', '.join(names)} is expected"
+        raise MechanismFailed(f"{source} names no member", value=stripped[:200], remedy=remedy)
     return status

@@ -27,11 +27,9 @@ def mechanism(plan: Plan, folder: Path, clusters: Mapping[str, Cluster] | None =
     config, names = plan.mechanism, plan.names
     if config.object:
         if config.object.cluster not in (clusters or {}):
-            raise UsageError(
-                "patching the object needs access to its cluster, which was not given",
-                value=config.object.cluster,
-                remedy=f"--cluster {config.object.cluster}=context:…",
-            )
+            problem = "patching the object needs access to its cluster, which was not given"
+            remedy = f"--cluster {config.object.cluster}=context:…"
+            raise UsageError(problem, value=config.object.cluster, remedy=remedy)
         return ObjectPatch(config.object, names, (clusters or {})[config.object.cluster])
     if config.dns:
         return DnsUpdate(config.dns, names, folder)

@@ -93,10 +93,8 @@ def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> Lo
     losses: dict[str, Loss | None] = {name: getattr(member, name) for name in part.actions}
     planned = {name: loss for name, loss in losses.items() if loss is not None}
     if missing := sorted(losses.keys() - planned):
-        raise NotEvaluated(
-            f"the plan does not define the {missing[0]} fault for {cluster.name}",
-            remedy=f"members.{cluster.name}.{missing[0]}: {{lose: …, restore: …, shows: …}}",
-        )
+        problem = f"the plan does not define the {missing[0]} fault for {cluster.name}"
+        raise NotEvaluated(problem, remedy=f"members.{cluster.name}.{missing[0]}: {{lose: …, restore: …, shows: …}}")
     spec = SiteOrder.model_validate(
         {
             "metadata": {"name": f"lose-{part.name}"},

@@ -122,10 +122,9 @@ class DrillEnvironment:
                     yield traffic
                     return
         self.ready()
-        raise Inconclusive(
-            f"the service left {self.first} twice before any fault, so a failover cannot be tested",
-            remedy=f"see why the mechanism's health checks of {self.first} fail under the drill's traffic",
-        )
+        problem = f"the service left {self.first} twice before any fault, so a failover cannot be tested"
+        remedy = f"see why the mechanism's health checks of {self.first} fail under the drill's traffic"
+        raise Inconclusive(problem, remedy=remedy)
 
     def ready(self) -> None:
         """Waits until the primary is active and a standby is ready. Fails back first if necessary.

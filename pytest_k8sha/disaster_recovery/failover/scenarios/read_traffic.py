@@ -60,10 +60,9 @@ class ReadTraffic(Traffic):
                 self.until(lambda: self._streak(0.0) and self.answers(), timeout, "users are served")
             except WaitTimeout as error:
                 outage = self.probe.outage()
-                raise Inconclusive(
-                    f"{outage.failed} of {outage.sent} reads of {target.name} failed before any fault",
-                    remedy=f"repair the service, or raise service.timeout ({self.timeout:g} s)",
-                ) from error
+                problem = f"{outage.failed} of {outage.sent} reads of {target.name} failed before any fault"
+                remedy = f"repair the service, or raise service.timeout ({self.timeout:g} s)"
+                raise Inconclusive(problem, remedy=remedy) from error
             self._stack = measurement.pop_all()
         return self
 
@@ -119,10 +118,8 @@ class ReadTraffic(Traffic):
         service, target = self.service, Target(self.service.url, fresh=True)
         reply = ledger_detection.first_answer("GET", service.url, remedy="start the service, or correct service.url")
         if reply.status >= 300:
-            raise Inconclusive(
-                f"GET {target.name} returned {reply.status}",
-                remedy="set service.url to a page that returns 200, without a login or a redirect",
-            )
+            remedy = "set service.url to a page that returns 200, without a login or a redirect"
+            raise Inconclusive(f"GET {target.name} returned {reply.status}", remedy=remedy)
         target, header = replace(target, status=(reply.status,)), service.header
         if service.body:
             pattern = service.body

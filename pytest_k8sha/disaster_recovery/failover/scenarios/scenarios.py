@@ -74,10 +74,8 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
         problem = f"{part.title}: the responses do not show that users left {stage.first}"
         raise Inconclusive(problem, remedy=NAME_THE_MEMBER)
     if part is not SERVERS and stayed and harmless:
-        raise Inconclusive(
-            f"{part.title}: {stage.first} kept serving users, so no failover was tested",
-            remedy="make the plan's fault affect the path that user requests take",
-        )
+        message = f"{part.title}: {stage.first} kept serving users, so no failover was tested"
+        raise Inconclusive(message, remedy="make the plan's fault affect the path that user requests take")
     return trial
 
 

@@ -78,10 +78,8 @@ class Writes:
         """Returns the acknowledged writes. Raises `Inconclusive` if a response did not name its member."""
         acks = taken(list(self.ledger.attempts.values()), lambda seq: self.store.members.get(seq, ""))
         if not all(ack.member for ack in acks):
-            raise Inconclusive(
-                f"{self.url} does not report which member acknowledged a write",
-                remedy="send its name in the header that service.header names, or set service.ledger: false",
-            )
+            remedy = "send its name in the header that service.header names, or set service.ledger: false"
+            raise Inconclusive(f"{self.url} does not report which member acknowledged a write", remedy=remedy)
         return acks
 
     def answered(self, after: float, before: float) -> int:

@@ -72,10 +72,9 @@ def server_date(headers: Mapping[str, str], pod: str) -> float:
     try:
         return parsedate_to_datetime(text).timestamp()
     except ValueError as error:
-        raise Inconclusive(
-            f"the clock of {pod} cannot be read: its response has the Date header {text!r}",
-            remedy="define how to verify the fault with the annotation k8sha.dev/measure",
-        ) from error
+        problem = f"the clock of {pod} cannot be read: its response has the Date header {text!r}"
+        remedy = "define how to verify the fault with the annotation k8sha.dev/measure"
+        raise Inconclusive(problem, remedy=remedy) from error
 
 
 def _refusal(body: Any) -> str:

@@ -70,7 +70,6 @@ class Reachability:
                 self._tools = [tool, *(other for other in self._tools if other != tool)]  # try it first next time
                 return answer
             errors.append(f"exit code {result.code}: {result.stderr.strip()[:200]}")
-        raise Inconclusive(
-            f"cannot test the connection from {name_of(self._pod)} to {address}: {errors[0]}",
-            remedy="allow pods/exec, and run a container that has nc, python3, or bash and timeout in the pod",
-        )
+        problem = f"cannot test the connection from {name_of(self._pod)} to {address}: {errors[0]}"
+        remedy = "allow pods/exec, and run a container that has nc, python3, or bash and timeout in the pod"
+        raise Inconclusive(problem, remedy=remedy)

@@ -52,11 +52,8 @@ class MembersEngine:
         running = set(self._cluster.faults.running(members.component))
         total = self._count()
         if unknown := [number for number in members.numbers if number >= total]:
-            raise UsageError(
-                f"{order.name}: cluster {self._cluster.name} has no such member",
-                value=", ".join(map(str, unknown)),
-                allowed=map(str, range(total)),
-            )
+            problem = f"{order.name}: cluster {self._cluster.name} has no such member"
+            raise UsageError(problem, value=", ".join(map(str, unknown)), allowed=map(str, range(total)))
         chosen = running & set(members.numbers) if members.numbers else running
         if members.which != "any":
             leader = self.leader(members.component)
@@ -82,10 +79,8 @@ class MembersEngine:
     def inject(self, plan: Plan) -> None:
         faults, action = self._cluster.faults, plan.order.spec.action
         if action in {"cut", "delay"} and "faults:links" not in self._cluster.capabilities.known:
-            raise NotEvaluated(
-                f"cluster {self._cluster.name} has no network links between its members that can be cut",
-                remedy="create it with several members and links=true",
-            )
+            problem = f"cluster {self._cluster.name} has no network links between its members that can be cut"
+            raise NotEvaluated(problem, remedy="create it with several members and links=true")
         if action == "delay":
             minimum = 2 * (plan.order.spec.latency or 0.0)
             self._baseline_latency = {target: self._round_trip(target, minimum) for target in plan.targets}

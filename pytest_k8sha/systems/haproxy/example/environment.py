@@ -153,12 +153,8 @@ class ExampleEnvironment:
             except MechanismFailed:
                 return None
 
-        eventually(
-            ready,
-            what="the example serves, and its second member is ready to take over",
-            timeout=_START_TIMEOUT,
-            accept=lambda status: status is not None and status.ready,
-        )
+        goal = "the example serves, and its second member is ready to take over"
+        eventually(ready, what=goal, timeout=_START_TIMEOUT, accept=lambda status: status is not None and status.ready)
         first = next(iter(self._clusters))
         if gate_client.status().active != first:  # its process started later than that of the other member
             eventually(
