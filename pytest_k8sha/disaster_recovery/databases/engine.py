@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -16,18 +17,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.writes import Record
 
-_LOGIN = r"""
-first_of() {
-  for name; do
-    eval "value=\${$name:-} file=\${${name}_FILE:-}"
-    if [ -n "$value" ]; then printf %s "$value"; return; fi
-    if [ -r "$file" ]; then cat "$file"; return; fi
-  done
-}
-login_user=$1 login_password=$(first_of $2) login_port=$4
-[ -z "$3" ] || login_password=$(cat < "$3")
-shift 4
-"""
+_LOGIN = Path(__file__).with_name("login.sh").read_text()
 
 
 @dataclass(frozen=True)

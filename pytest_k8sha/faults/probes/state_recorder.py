@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.transition import ObservedTransition
@@ -146,16 +146,14 @@ class StateRecorder(Poller):
         def is_met() -> bool:
             return self.last.asked >= started_at and so(self.last)
 
-        try:
-            eventually(is_met, what=what, timeout=timeout, interval=interval, growth=1.0)
-        except WaitTimeout:
-            ended = clock.now()
-            # After a timeout, the bounds show how long the cluster was observed.
-            wait_at_most(
-                lambda: self.last.asked >= ended, what="a final poll", timeout=FINAL_POLL_TIMEOUT, interval=interval
-            )
-            return False
-        return True
+        if wait_at_most(is_met, what=what, timeout=timeout, interval=interval, growth=1.0):
+            return True
+        ended = clock.now()
+        # After a timeout, the bounds show how long the cluster was observed.
+        wait_at_most(
+            lambda: self.last.asked >= ended, what="a final poll", timeout=FINAL_POLL_TIMEOUT, interval=interval
+        )
+        return False
 
     def look(self) -> float:
         started_at = clock.now()

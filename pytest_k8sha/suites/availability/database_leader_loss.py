@@ -45,11 +45,7 @@ _check = partial(check, impact="disrupt", controls=RECOVERY, causes=[Cause("data
     requires=["nodes:real"],
 )
 def check_killed_leader(
-    cluster: Cluster,
-    databases: list[Database],
-    demands: Thresholds,
-    private_folder: Path,
-    judge: Judge,
+    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.KILL)
 
@@ -66,11 +62,7 @@ def check_killed_leader(
     requires=["nodes:real", "faults:containers"],
 )
 def check_frozen_leader(
-    cluster: Cluster,
-    databases: list[Database],
-    demands: Thresholds,
-    private_folder: Path,
-    judge: Judge,
+    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FREEZE)
 
@@ -84,11 +76,7 @@ def check_frozen_leader(
     requires=["nodes:real"],
 )
 def check_drained_primary(
-    cluster: Cluster,
-    databases: list[Database],
-    demands: Thresholds,
-    private_folder: Path,
-    judge: Judge,
+    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.DRAIN)
 
@@ -103,11 +91,7 @@ def check_drained_primary(
     requires=["nodes:real"],
 )
 def check_partition_from_replicas(
-    cluster: Cluster,
-    databases: list[Database],
-    demands: Thresholds,
-    private_folder: Path,
-    judge: Judge,
+    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_REPLICAS)
 
@@ -122,11 +106,7 @@ def check_partition_from_replicas(
     requires=["nodes:real"],
 )
 def check_partition_from_api(
-    cluster: Cluster,
-    databases: list[Database],
-    demands: Thresholds,
-    private_folder: Path,
-    judge: Judge,
+    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_API)
 
@@ -141,11 +121,7 @@ def check_partition_from_api(
     requires=["nodes:real"],
 )
 def check_isolated_primary(
-    cluster: Cluster,
-    databases: list[Database],
-    demands: Thresholds,
-    private_folder: Path,
-    judge: Judge,
+    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_BOTH)
     # An operator relies on the kubelet's reports, so it may fail over only when the node is partitioned too.

@@ -12,6 +12,7 @@ import math
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import undo
@@ -46,6 +47,13 @@ HOLD_BEFORE_TAINT = 5.0
 RECREATE_TIMEOUT = 60.0
 """Seconds from the out-of-service taint until a pod with the same name exists again. The pod garbage collector runs
 every 20 s (`pkg/controller/podgc`, gcCheckPeriod)."""
+
+_check = partial(
+    check,
+    impact="disrupt",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
+)
 
 
 @dataclass
@@ -108,16 +116,13 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
     return failure_domains.choose(inventory, but=excluded).name
 
 
-@check(
+@_check(
     "AVL-SRV-004",
     "Requests are answered while the kubelet of a node is down",
     severity="high",
-    impact="disrupt",
     why="A kubelet stops at each upgrade and may hang; the cluster then treats the node as lost and takes its pods"
     " out of service.",
     remedy=f"{ADD_REPLICAS} Spread them over nodes with a required topologySpreadConstraint.",
-    controls=control_sets.RECOVERY,
-    requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
 )
 def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
@@ -232,17 +237,14 @@ class _OutOfServiceTaint:
         self._cluster.resource("v1", "Node").patch(self._loss.node, {"spec": {"taints": taints}})
 
 
-@check(
+@_check(
     "AVL-STS-002",
     "No two pods with the same name run at once, and a node that is declared lost frees the names of its pods and "
     "their claims",
     severity="critical",
-    impact="disrupt",
     why="Two pods with the same name both write as the same member, and the data of a database diverges.",
     remedy="Never force the deletion of pods on a node that may still run; add the taint node.kubernetes.io/out-of-"
     "service once the node is off.",
-    controls=control_sets.RECOVERY,
-    requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
     causes=[Cause("stateful-pod-not-fenced", "loss", "{object} did not safely replace the pod of a lost node")],
 )
 def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:

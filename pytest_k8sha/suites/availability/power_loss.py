@@ -44,12 +44,7 @@ _check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
     causes=[Cause("requests-lost-with-node")],
 )
 def check_zone_outage(
-    cluster: Cluster,
-    namespace: str,
-    present: Inventory,
-    demands: Thresholds,
-    judge: Judge,
-    power_losses: PowerLosses,
+    cluster: Cluster, namespace: str, present: Inventory, demands: Thresholds, judge: Judge, power_losses: PowerLosses
 ) -> None:
     power_losses.judge_requests(cluster, judge, namespace, present, demands["zone"])
 

@@ -87,12 +87,7 @@ class _Case:
     ],
 )
 def check_volume_node_loss(
-    cluster: Cluster,
-    namespace: str,
-    namespaces: list[str],
-    demands: Thresholds,
-    private_folder: Path,
-    judge: Judge,
+    cluster: Cluster, namespace: str, namespaces: list[str], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
     lose_node(cluster, judge, namespace, classes_in_use(cluster, namespaces), demands["volume"].within, private_folder)
 

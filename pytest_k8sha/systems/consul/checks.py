@@ -44,6 +44,8 @@ check_intentions = _entry_check(
     causes=[Cause("consul-intentions-invalid", "exposed", "{object} {is|are} not valid for Consul")],
 )(entries.intention_problems)
 
+_check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=REQUIRES)
+
 
 @_entry_check(
     "TEN-CON-002",
@@ -93,15 +95,12 @@ check_exports = _entry_check(
 )(entries.export_problems)
 
 
-@check(
+@_check(
     "FLT-CON-004",
     "Every config entry and peering has reached Consul",
     severity="high",
-    impact="observe",
     why="Kubernetes stores an entry that Consul's servers refuse. It looks applied, and has no effect.",
     remedy="Correct what the condition Synced reports; the connect injector retries by itself.",
-    controls=NETWORK_CONTROLS,
-    requires=REQUIRES,
     causes=[Cause("consul-not-synced", "broken", "{object} {has|have} not reached Consul")],
 )
 def check_synced(cluster: Cluster, judge: Judge) -> None:
@@ -116,15 +115,12 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
             judge.unsure(obj, "the connect injector has not reported whether it is synced")
 
 
-@check(
+@_check(
     "FLT-CON-005",
     "Consul has two ready mesh gateways if traffic to other clusters needs them",
     severity="high",
-    impact="observe",
     why="All traffic to peers and other datacenters passes the mesh gateways.",
     remedy="Set meshGateway.enabled to true and meshGateway.replicas to 2 in the Helm values.",
-    controls=NETWORK_CONTROLS,
-    requires=REQUIRES,
     causes=[Cause("consul-gateway-not-redundant", "maintenance", "{object} {is|are} not redundant")],
     reads=["deployments.apps"],
 )

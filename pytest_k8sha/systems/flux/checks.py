@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:kustomizations.{KUSTOMIZE}"]
+
+_check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
 def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
@@ -33,30 +36,24 @@ def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
 _STATUS_RULES = dict.fromkeys([*RULES, ("source.toolkit.fluxcd.io", "GitRepository")], _reconciled)
 
 
-@check(
+@_check(
     "FLT-FLX-001",
     "Flux can apply every Kustomization and HelmRelease as it is written",
     severity="high",
-    impact="observe",
     why="Flux accepts dependencies that are never met, and two Kustomizations for the same cluster.",
     remedy="Correct the object as the finding describes.",
-    controls=CHANGE_CONTROLS,
-    requires=REQUIRES,
     causes=[Cause("flux-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "Kustomization or HelmRelease")
 
 
-@check(
+@_check(
     "FLT-FLX-002",
     "Every Kustomization, HelmRelease and GitRepository of Flux is ready and not suspended",
     severity="high",
-    impact="observe",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the events of the object: flux events --for KIND/NAME.",
-    controls=CHANGE_CONTROLS,
-    requires=REQUIRES,
     causes=[Cause("flux-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:

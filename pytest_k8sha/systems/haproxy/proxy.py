@@ -16,20 +16,7 @@ _TIMEOUT = 5.0
 _START_TIMEOUT = 60.0
 """Seconds for HAProxy to respond on a busy machine. An exit is detected immediately."""
 
-CONFIGURATION = """\
-global
-    stats socket unix@{socket} mode 600 level admin
-defaults
-    mode http
-    retries 0
-    timeout connect {timeout}ms
-    timeout client 60s
-    timeout server 60s
-frontend users
-    bind {listen}
-    use_backend {writers} if {{ method POST PUT PATCH DELETE }}
-    default_backend {readers}
-"""
+CONFIGURATION = Path(__file__).with_name("proxy_template.cfg").read_text()
 
 
 class HaproxySilent(EnvironmentFailure):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
@@ -15,6 +16,8 @@ if TYPE_CHECKING:
 
 CORE = "core.kubefed.io"
 REQUIRES = [f"kind:kubefedclusters.{CORE}"]
+
+_check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
 def _member(member: Object, _: Scope) -> Iterator[Problem]:
@@ -44,17 +47,14 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
         yield Problem("it is in no cluster", "no-cluster", remedy=remedy)
 
 
-@check(
+@_check(
     "FLT-KFD-001",
     "KubeFed can place, override and divide every federated object as it is written",
     severity="high",
-    impact="observe",
     why=(
         "KubeFed accepts placements and preferences that reach no cluster, or that move nothing when a cluster is lost."
     ),
     remedy="Correct the object as the finding describes.",
-    controls=CHANGE_CONTROLS,
-    requires=REQUIRES,
     causes=[
         Cause("kubefed-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")
     ],
@@ -63,15 +63,12 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "federated object")
 
 
-@check(
+@_check(
     "FLT-KFD-002",
     "Every KubeFed member is ready, and every federated object is propagated",
     severity="high",
-    impact="observe",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the events of the federated object; they have the error of each cluster.",
-    controls=CHANGE_CONTROLS,
-    requires=REQUIRES,
     causes=[Cause("kubefed-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:

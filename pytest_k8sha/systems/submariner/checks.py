@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -35,6 +36,8 @@ GLOBALNET_RANGE = "242.0.0.0/8"
 STALE_AFTER = 3600.0
 """Seconds. A gateway reports every 5 s; the margin is for clock skew, and for a list from earlier in the run."""
 
+_check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=GATEWAYS)
+
 
 def _staleness(gateway: Object) -> str:
     """Empty unless the gateway has stopped reporting. Only an active gateway deletes the objects of dead ones."""
@@ -51,15 +54,12 @@ def _with_status(gateways: list[Object], status: str) -> list[Object]:
     return [obj for obj in gateways if value_at(obj, "status.haStatus") == status and not _staleness(obj)]
 
 
-@check(
+@_check(
     "FLT-SUB-001",
     "Submariner has one active gateway and a standby",
     severity="high",
-    impact="observe",
     why="All traffic between clusters passes one node. Without a standby, it stops when that node is drained.",
     remedy="Label a second node with submariner.io/gateway=true, and see the logs of the gateway pods.",
-    controls=NETWORK_CONTROLS,
-    requires=GATEWAYS,
     causes=[Cause("submariner-gateway-not-redundant", "maintenance", "{object} {is|are} not redundant or not healthy")],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
@@ -74,15 +74,12 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
     judge.that(active == 1 and passive > 0, _ALL_GATEWAYS, seen=f"{active} active and {passive} passive", code=code)
 
 
-@check(
+@_check(
     "FLT-SUB-002",
     "The active Submariner gateway is connected to every other cluster, and their routed ranges do not overlap",
     severity="critical",
-    impact="observe",
     why="A tunnel to a standby cluster carries no traffic, so it can be down until the failover needs it.",
     remedy="Run `subctl diagnose all`, and open UDP ports 4500 and 4490 between the gateway nodes.",
-    controls=NETWORK_CONTROLS,
-    requires=GATEWAYS,
     causes=[Cause("submariner-not-connected", "broken", "{object} {does|do} not carry traffic between the clusters")],
 )
 def check_connections(cluster: Cluster, judge: Judge) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
@@ -14,17 +15,16 @@ from pytest_k8sha.suites.tenancy import controls
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
 
+_check = partial(resource_check, api_version=API, kind=KIND, controls=controls.NAMESPACE_INTEGRITY)
 
-@resource_check(
+
+@_check(
     "TEN-TCR-001",
     "The spec of each Tenant object is complete and does not contradict itself",
-    api_version=API,
-    kind=KIND,
     severity="medium",
     why="The schema accepts any string as an amount and any combination of fields, and the controller then has to "
     "ignore one of them.",
     remedy="Correct the field of the Tenant.",
-    controls=controls.NAMESPACE_INTEGRITY,
     causes=[
         Cause("tenant-crd-spec-inconsistent", "hygiene", "{object} {has|have} an incomplete or contradictory spec")
     ],
@@ -67,15 +67,12 @@ def _security(security: Object) -> Iterator[Problem]:
             yield Problem(message, f"open-prefix:{registry}", field, remedy=remedy)
 
 
-@resource_check(
+@_check(
     "TEN-TCR-002",
     "Each Tenant object is active, and within its quota",
-    api_version=API,
-    kind=KIND,
     severity="high",
     why="Without a controller the API server stores a Tenant, and nothing of what it declares exists.",
     remedy="Check that the Tenant controller runs, and read its log for this tenant.",
-    controls=controls.NAMESPACE_INTEGRITY,
     needs_status=True,
     causes=[Cause("tenant-crd-not-active", "broken", "{object} {is|are} not active, or over quota")],
 )

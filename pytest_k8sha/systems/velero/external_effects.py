@@ -7,58 +7,18 @@ an object that represents an external resource may delete that resource.
 
 from __future__ import annotations
 
+import tomllib
 from collections.abc import Mapping
 from fnmatch import fnmatchcase
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
-AT_WORK: Mapping[str, tuple[str, ...]] = {
-    "it routes user traffic, which would reach the temporary copy": (
-        "ingresses.*",
-        "*.gateway.networking.k8s.io",
-        "*.gateway.networking.x-k8s.io",
-        "routes.route.openshift.io",
-        "*.projectcontour.io",
-        "*.traefik.io",
-        "*.traefik.containo.us",
-        "*.networking.istio.io",
-        "*.getambassador.io",
-        "*.k8s.nginx.org",
-        "*.configuration.konghq.com",
-        "*.apisix.apache.org",
-        "*.gateway.solo.io",
-        "routegroups.zalando.org",
-        "domainmappings.serving.knative.dev",
-        "dnsendpoints.externaldns.k8s.io",
-    ),
-    "it starts work by itself, which would be done twice": (
-        "cronjobs.batch",
-        "scaledobjects.keda.sh",
-        "scaledjobs.keda.sh",
-        "*workflows.argoproj.io",
-        "pipelineruns.tekton.dev",
-        "taskruns.tekton.dev",
-        "scheduledbackups.postgresql.cnpg.io",
-        "schedules.k8up.io",
-        "replicationsources.volsync.backube",
-    ),
-    "it represents an external resource, which could be changed or deleted with it": (
-        "*.cert-manager.io",
-        "pushsecrets.external-secrets.io",
-        "application*.argoproj.io",
-        "*.toolkit.fluxcd.io",
-        "helmcharts.helm.cattle.io",
-        "*.crossplane.io",
-        "*.upbound.io",
-        "*.k8s.aws",
-        "*.cnrm.cloud.google.com",
-        "*.azure.com",
-        "*.cluster.x-k8s.io",
-    ),
-}
+_PATTERNS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
+AT_WORK: Mapping[str, tuple[str, ...]] = {reason: tuple(patterns) for reason, patterns in _PATTERNS.items()}
 """Patterns of Velero resource names, by the reason for excluding them. No list is complete, so a plan can add its
 own."""
 

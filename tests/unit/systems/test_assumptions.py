@@ -51,7 +51,6 @@ FILES = {"apply.sh", "docker-entrypoint.sh", *(path.name for path in PACKAGE.rgl
 
 NAMES_ALONE = {
     "reports/openreports.py",
-    "systems/velero/external_effects.py",
     "rules/permissions.py",
     "rules/lint/manifest_set.py",
     "rules/lint/skipped.py",

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.databases import scratch_manifest, unpack
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, read_script
 from pytest_k8sha.disaster_recovery.backup.databases.dump_source import job_pod_spec
 from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import StoredFile
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_manifest import FILES, SERVER, claim_of
@@ -40,19 +40,7 @@ LISTED_ERRORS = 3
 KILLED = 137
 MORE_RESOURCES = "raise `scratch_memory` or `scratch_storage` of the application in the restore plan"
 
-_RUN = f"""
-cd {HOME} || exit
-export HOME={HOME} TMPDIR={HOME} DUMP={HOME}/dump DATABASE="$2"
-script=$1 log=$3.out
-shift 3
-(while sleep 20 > /dev/null 2>&1; do echo >&2; done) > /dev/null &
-sh -c "$script" sh "$@" > "$log" 2>&1 < /dev/null
-code=$?
-kill $!
-head -c {MAX_OUTPUT} "$log"
-! grep -qs '^oom_kill [1-9]' /sys/fs/cgroup/memory.events /sys/fs/cgroup/memory/memory.oom_control || exit {KILLED}
-exit $code
-"""
+_RUN = read_script(__file__, "run.sh", HOME=HOME, MAX_OUTPUT=MAX_OUTPUT, KILLED=KILLED)
 """Runs a script with its output in a file, so that a server that it starts does not keep the connection open. The empty
 lines keep a load balancer from closing it. A server that was killed for its memory says nothing about the dump."""
 
