@@ -46,8 +46,7 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
                 and f.rule not in {k8sha_experiment.WRONG, k8sha_experiment.TERM}  # those are reported below
             ]
         for document, lines in documents:
-            experiment = _read(str(path), document, lines, problems, terms)
-            if experiment:
+            if experiment := _read(str(path), document, lines, problems, terms):
                 experiments.append(experiment)
     names = [experiment.name for experiment in experiments]
     problems += [

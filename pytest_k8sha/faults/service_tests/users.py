@@ -73,8 +73,7 @@ class MeasuredUsers:
         if outage is None:
             return f"<traffic to {self._subject}>"
         text = f"{outage.failed} of {outage.sent} requests to {self._subject} failed"
-        failures = _failures(outage)
-        if failures:
+        if failures := _failures(outage):
             causes = Counter(s.detail if s.outcome in {Outcome.ERROR, Outcome.WRONG} else s.outcome for s in failures)
             text += f" from {failures[0].sent - outage.began:.1f} s to {failures[-1].sent - outage.began:.1f} s: "
             text += ", ".join(f"{count} {cause}" for cause, count in causes.most_common(3))

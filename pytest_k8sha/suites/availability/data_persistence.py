@@ -72,8 +72,7 @@ def places(workload: Workload) -> Iterator[DataFolder]:
         c["name"]: {m["mountPath"].rstrip("/"): m["name"] for m in c.get("volumeMounts") or []}
         for c in workload.containers
     }
-    annotated = workload.annotations.get(DATA_ANNOTATION, "").rstrip("/")
-    if annotated:
+    if annotated := workload.annotations.get(DATA_ANNOTATION, "").rstrip("/"):
         holders = [name for name, mounts in mounted.items() if any(_below(annotated, path) for path in mounts)]
         folders = [((holders or [*mounted])[0], annotated)]
     else:

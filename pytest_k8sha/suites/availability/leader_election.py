@@ -211,8 +211,7 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
     remedy="Run the scheduler and the controller manager on three members, with leader election.",
 )
 def check_leader_crash(cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]) -> None:
-    leaders = candidates(cluster, judge, goals["takeover"])
-    if leaders:
+    if leaders := candidates(cluster, judge, goals["takeover"]):
         kill_leaders(cluster, judge, namespace, leaders)
         restart(cluster, judge, namespace, leaders)
 
@@ -240,8 +239,7 @@ def restart(cluster: Cluster, judge: Judge, namespace: str, replaced: list[Leade
     remedy="Run the scheduler and the controller manager on three members, with the default leader election.",
 )
 def check_leader_hang(cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]) -> None:
-    leaders = candidates(cluster, judge, goals["takeover"])
-    if leaders:
+    if leaders := candidates(cluster, judge, goals["takeover"]):
         freeze_leaders(cluster, judge, namespace, leaders)
 
 

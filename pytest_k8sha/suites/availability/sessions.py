@@ -184,8 +184,7 @@ def _judge(judge: Judge, recorder: StateRecorder, session: ClientSession, lost: 
     answered = sorted((sample for sample in session.probe.samples() if sample.ok), key=lambda sample: sample.sent)
     ready = _ready_until(recorder, session, lost[0])
     before = [sample.instance for sample in answered if sample.done <= ready]
-    other_instances = sorted({*before} - {session.said})
-    if other_instances:
+    if other_instances := sorted({*before} - {session.said}):
         judge.bad(
             session.front,
             seen=f"{sum(instance != session.said for instance in before)} of {len(before)} requests of one client were "

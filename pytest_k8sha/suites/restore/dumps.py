@@ -216,8 +216,7 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
 
 def _report_busy(judge: Judge, subject: str, name: str, before: Table, after: Table, restored: Table) -> None:
     """Reports on a table that changed while it was dumped."""
-    unchanged = before.untouched(after)
-    if unchanged:
+    if unchanged := before.untouched(after):
         lost = restored.lacks(unchanged)
         observation = f"{unchanged.total() - lost} of {unchanged.total()} unchanged rows were restored"
         judge.that(not lost, subject, seen=observation, name=name, code="rows-differ")

@@ -182,8 +182,7 @@ class ChaosMesh:
             return effect_absent(
                 f"not ready: {', '.join(waiting) or 'none'}; terminating: {', '.join(terminating) or 'none'}"
             )
-        fewer = preflight.lost_replicas(self._serving, preflight.serving(pods))
-        if fewer:
+        if fewer := preflight.lost_replicas(self._serving, preflight.serving(pods)):
             return effect_absent(fewer)
         if not relevant_pods:
             return effect_unknown("the workloads have no pod")
@@ -248,8 +247,7 @@ class ChaosMesh:
                     f"not injected: {status.describe(self._events(kind, namespace, name))}{self._health()}"
                 )
             peers = {name_of(pod) for selected in self._peers.values() for pod in selected}
-            unexpected = set(status.pods) - self._names() - peers
-            if unexpected:
+            if unexpected := set(status.pods) - self._names() - peers:
                 return effect_absent(f"it affected {', '.join(sorted(unexpected))}, which was not selected")
         observation = self._active_meter.look()
         lost = self._replaced_target() if observation.holds is True else ""

@@ -47,8 +47,7 @@ def snapshots(
     """
     snapshots_by_claim: dict[tuple[str, str], list[Object]] = {}
     for snapshot in cluster.resource(API, "VolumeSnapshot").list():
-        claim = (snapshot["spec"].get("source") or {}).get("persistentVolumeClaimName")
-        if claim:
+        if claim := (snapshot["spec"].get("source") or {}).get("persistentVolumeClaimName"):
             claim_snapshots = snapshots_by_claim.setdefault((snapshot["metadata"]["namespace"], claim), [])
             if not is_being_deleted(snapshot):  # it stays readyToUse while terminating
                 claim_snapshots.append(snapshot)

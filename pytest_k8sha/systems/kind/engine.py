@@ -155,8 +155,7 @@ class Engine:
                     self.run("rm", "-f", "-v", *names, check=False)
         with contextlib.suppress(WaitTimeout):
             wait.eventually(lambda: not self.names(cluster), what="the containers are gone", timeout=_GONE)
-        remaining = self.names(cluster)
-        if remaining:
+        if remaining := self.names(cluster):
             problem = f"containers of the kind cluster {cluster} cannot be removed: {', '.join(remaining)}"
             raise EnvironmentFailure(problem, remedy=commands.command("{} rm -f -v {}", self.name, remaining))
         volumes = self.run("volume", "ls", "-q", "--filter", f"label={CLUSTER_LABEL}={cluster}", timeout=_ANSWER)

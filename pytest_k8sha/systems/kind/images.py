@@ -39,8 +39,7 @@ class Images:
         if not engine.has_image(image):
             if not pull:
                 raise NotEvaluated(f"needs the image {image}: {where}, {engine.name} has none, and pulling is off")
-            problem = engine.pull(image, timeout=_PULL)
-            if problem:
+            if problem := engine.pull(image, timeout=_PULL):
                 raise NotEvaluated(
                     f"needs the image {image}: {where}, {engine.name} has none, and it cannot be pulled ({problem})"
                 )
@@ -48,8 +47,7 @@ class Images:
             self._kind.load(self._cluster, image, lacking)
         except K8shaError as error:
             raise NotEvaluated(f"needs the image {image}: it could not be copied to the nodes ({error})") from error
-        still = self.lacking(image, lacking)
-        if still:
+        if still := self.lacking(image, lacking):
             raise NotEvaluated(f"needs the image {image}: after it was copied, {', '.join(still)} do not have it")
         return lacking
 

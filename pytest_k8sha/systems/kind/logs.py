@@ -43,8 +43,7 @@ class Logs:
         """Exports the nodes' logs again. An export error is written to a separate log."""
         shutil.rmtree(self._nodes, ignore_errors=True)
         self._problem.unlink(missing_ok=True)
-        problem = kind.export_logs(self._cluster, self._nodes, timeout=timeout)
-        if problem:
+        if problem := kind.export_logs(self._cluster, self._nodes, timeout=timeout):
             self._problem.write_text(problem)
         elif self._nodes.exists():
             os.utime(self._nodes)  # on a busy machine an export takes longer than _FRESH

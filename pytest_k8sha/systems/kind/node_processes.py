@@ -63,8 +63,7 @@ class NodeProcesses:
 
     def thaw(self, node: str, container: str) -> None:
         """Nothing happens when the container is gone."""
-        pids = self._pids(node, container)
-        if pids:
+        if pids := self._pids(node, container):
             self._engine.execute(node, "kill", "-CONT", *pids, check=False)
 
     def is_frozen(self, node: str, container: str) -> bool:

@@ -162,8 +162,7 @@ class KindProvider(Provider):
         options = KindOptions.model_construct(**state.options)
         name = image or options.probe_image
         key = (state.place, _cluster(state), name)
-        problem = self._image_errors.get(key)
-        if problem:
+        if problem := self._image_errors.get(key):
             raise NotEvaluated(problem)
         try:
             return self.images(state).ensure(name, pull=options.pull)
@@ -206,8 +205,7 @@ class KindProvider(Provider):
             if is_ours and not isinstance(error, command.Interrupted):
                 logs.export(kind, timeout=_EXPORT)
             tails = logs.tails() if is_ours else {}
-            remains = self._clear(request.place, kind, cluster)
-            if remains:
+            if remains := self._clear(request.place, kind, cluster):
                 problem = f"the cluster {request.name} did not start: {error}; and {remains.problem}"
                 raise StartFailed(problem, logs=tails, remedy=remains.remedy, left=True) from error
             if isinstance(error, ProgramFailed) and (cause := command.pull_failure(str(error))):

@@ -210,7 +210,6 @@ _TRUE = frozenset({"true", "yes", "on", "1"})
 
 def _seconds(period: str) -> float | None:
     """Parses a period of Galera, such as ``PT1M7.5S``."""
-    parts = re.fullmatch(r"PT(?:([\d.]+)H)?(?:([\d.]+)M)?(?:([\d.]+)S)?", period.strip())
-    if parts:
+    if parts := re.fullmatch(r"PT(?:([\d.]+)H)?(?:([\d.]+)M)?(?:([\d.]+)S)?", period.strip()):
         return sum(float(part or 0) * unit for part, unit in zip(parts.groups(), (3600, 60, 1), strict=True))
     return None
