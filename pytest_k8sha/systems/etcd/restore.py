@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.disaster_recovery.backup.plan import BUMP
 from pytest_k8sha.disaster_recovery.backup.reliability import Rta
 from pytest_k8sha.extension import Inconclusive, K8shaError, Outcome, UsageError, WaitTimeout, eventually, nonce
 from pytest_k8sha.faults.probes import canary, control_plane
@@ -71,7 +72,7 @@ def examine(tools: Tools, path: Path, folder: Path, journal: Journal | None = No
         with trial.member(tools, folder / "data", journal) as member:
             # The keys do not give the snapshot's revision: the last write may have been a deletion.
             now = member.revision
-            return ExaminedSnapshot(path, integrity, revision=now - trial.BUMP, content=member.content(now))
+            return ExaminedSnapshot(path, integrity, revision=now - BUMP, content=member.content(now))
     except trial.Unrestorable as error:
         return ExaminedSnapshot(path, integrity, refused=str(error))
     except K8shaError as error:
