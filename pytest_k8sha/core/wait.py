@@ -90,11 +90,11 @@ def eventually(
 
 
 def wait_at_most(
-    condition: Callable[[], object], *, what: str = "", timeout: float, interval: float = 0.1, growth: float = 1.5
+    condition: Callable[[], object], *, goal: str = "", timeout: float, interval: float = 0.1, growth: float = 1.5
 ) -> bool:
     """Like `eventually`, where a timeout is a result and not an error. Returns whether the condition became true."""
     try:
-        eventually(condition, what=what, timeout=timeout, interval=interval, growth=growth)
+        eventually(condition, what=goal, timeout=timeout, interval=interval, growth=growth)
     except WaitTimeout:
         return False
     return True

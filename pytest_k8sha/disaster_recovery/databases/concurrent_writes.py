@@ -157,7 +157,7 @@ class ConcurrentWrites:
                 any(a.invoked > since and _answered(a) for a in member.attempts()) for member in self.members
             )
 
-        wait_at_most(all_answered, what="every member has responded", timeout=within)
+        wait_at_most(all_answered, goal="every member has responded", timeout=within)
 
     def resumed(self, since: float, *, elsewhere: bool, began: float | None = None) -> AcknowledgedWrite | None:
         """Returns the first write that was acknowledged after a fault whose injection lasted from ``began`` to

@@ -211,7 +211,7 @@ def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
     if case.action in faults.PARTITIONS:
         _hold_partition(case, threshold, verified)
         return
-    wait_at_most(case.look, what=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
+    wait_at_most(case.look, goal=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
 
 
 def _hold_partition(case: Case, threshold: TrialThreshold, verified: float) -> None:

@@ -265,7 +265,7 @@ class PodDatabase:
                 except K8shaError as error:
                     raise AssertionError(str(error)) from error  # the table has not arrived, or the server is starting
 
-            if wait_at_most(has_record, what=replica, timeout=max(deadline.left, 0.1)):
+            if wait_at_most(has_record, goal=replica, timeout=max(deadline.left, 0.1)):
                 return ""
             pod = self.cluster.resource("v1", "Pod").find(replica, self.namespace)
             try:

@@ -78,7 +78,7 @@ def await_write_services(database: PodDatabase, primaries: Callable[[], Collecti
         problems.update({service.name: service.problem(current, current) for service in services if current})
         return not any(problems.values())
 
-    wait_at_most(all_correct, what="the Services lead to the primary", timeout=SERVICE_TIMEOUT, interval=1.0)
+    wait_at_most(all_correct, goal="the Services lead to the primary", timeout=SERVICE_TIMEOUT, interval=1.0)
     return problems
 
 

@@ -184,7 +184,7 @@ class Probe:
             sent = completed(samples, first=min((sample.k for sample in samples), default=0))
             return len(sent) >= MIN_REQUESTS and all(sample.ok for sample in sent[-WINDOW:])
 
-        wait_at_most(error_free, what=f"the baseline of {self.target.name}", timeout=timeout, growth=1.0)
+        wait_at_most(error_free, goal=f"the baseline of {self.target.name}", timeout=timeout, growth=1.0)
 
     def await_recovery(self, timeout: float = 60.0) -> None:
         """Waits until the service has recovered from the last fault: no errors for `STEADY_SECONDS`, or for the time

@@ -146,12 +146,12 @@ class StateRecorder(Poller):
         def is_met() -> bool:
             return self.last.asked >= started_at and so(self.last)
 
-        if wait_at_most(is_met, what=what, timeout=timeout, interval=interval, growth=1.0):
+        if wait_at_most(is_met, goal=what, timeout=timeout, interval=interval, growth=1.0):
             return True
         ended = clock.now()
         # After a timeout, the bounds show how long the cluster was observed.
         wait_at_most(
-            lambda: self.last.asked >= ended, what="a final poll", timeout=FINAL_POLL_TIMEOUT, interval=interval
+            lambda: self.last.asked >= ended, goal="a final poll", timeout=FINAL_POLL_TIMEOUT, interval=interval
         )
         return False
 

@@ -327,7 +327,7 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
         return all(leader.after for leader in leaders)
 
     timeout = max(leader.allowed for leader in leaders) + _WAIT_MARGIN
-    wait_at_most(all_replaced, what="other instances take over", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(all_replaced, goal="other instances take over", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
 
 def _judge(judge: Judge, leader: LeaderChange) -> None:

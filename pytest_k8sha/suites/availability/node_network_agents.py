@@ -247,7 +247,7 @@ def _deny_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, pr
         last = max(s.sent for s in samples if s.ok)
         return any(s.outcome is Outcome.TIMEOUT and s.sent > last + ENFORCED_AFTER for s in samples)
 
-    if not wait_at_most(enforced, what="the NetworkPolicy is enforced", timeout=POLICY_TIMEOUT, interval=0.2, growth=1):
+    if not wait_at_most(enforced, goal="the NetworkPolicy is enforced", timeout=POLICY_TIMEOUT, interval=0.2, growth=1):
         return None
     return clock.now()
 

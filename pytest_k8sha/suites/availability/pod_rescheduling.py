@@ -181,7 +181,7 @@ def _await_replicas(cluster: Cluster, inventory: Inventory, lost: list[Workload]
         inventory.replica_sets = cluster.resource("apps/v1", "ReplicaSet").list()
         return all(sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas for workload in lost)
 
-    wait_at_most(all_ready, what="all replicas are ready again", timeout=READY_TIMEOUT, interval=_POLL_INTERVAL)
+    wait_at_most(all_ready, goal="all replicas are ready again", timeout=READY_TIMEOUT, interval=_POLL_INTERVAL)
     cluster.snapshot.forget()
 
 
@@ -282,7 +282,7 @@ class _Loss:
             return done()
 
         condition = f"the pods of {self.place} are evicted after their tolerationSeconds, and replaced"
-        wait_at_most(poll, what=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+        wait_at_most(poll, goal=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
     def _poll_pods(self, workloads: list[AffectedWorkload]) -> None:
         requested = clock.now() - self.begun

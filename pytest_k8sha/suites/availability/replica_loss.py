@@ -135,7 +135,7 @@ def _lose(
             # The experiment reports it if the steady state does not return.
             wait_at_most(
                 lambda: all(sequence.whole(cluster, turn + 1) for sequence, _ in running),
-                what="every Service has its replicas again",
+                goal="every Service has its replicas again",
                 timeout=threshold.within,
                 interval=0.3,
                 growth=1.0,

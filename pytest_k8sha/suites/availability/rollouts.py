@@ -159,7 +159,7 @@ class RolloutManager:
             return all(rollout.ended is not None for rollout in waiting)
 
         # After a timeout, each rollout records why it is incomplete.
-        wait_at_most(complete, what="the rollouts are complete", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+        wait_at_most(complete, goal="the rollouts are complete", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
     def _path(self, workload: Workload) -> str:
         return self._cluster.resource("apps/v1", workload.kind).kind.path(workload.namespace, workload.name)

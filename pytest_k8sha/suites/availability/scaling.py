@@ -207,7 +207,7 @@ def _poll_until(
         return all(reached)
 
     # After a timeout, each autoscaler is reported individually.
-    wait_at_most(poll, what="the autoscalers have scaled", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(poll, goal="the autoscalers have scaled", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
 
 def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *, so: bool) -> bool:

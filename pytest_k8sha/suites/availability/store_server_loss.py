@@ -155,7 +155,7 @@ class ServerLossTrial:
             return all(Outage(self._samples[operation]()).recovery_of(fault).bounded for operation in operations)
 
         timeout = self._limit + REQUEST_TIMEOUT
-        return wait_at_most(is_steady, what="requests succeed", timeout=timeout, interval=0.5, growth=1.0)
+        return wait_at_most(is_steady, goal="requests succeed", timeout=timeout, interval=0.5, growth=1.0)
 
     def _verify(self, phase: str) -> None:
         """Compares the hash of each acknowledged object."""

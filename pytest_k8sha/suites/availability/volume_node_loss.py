@@ -190,7 +190,7 @@ def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: f
         def wait(seconds: float) -> None:
             wait_at_most(
                 lambda: all(case.recovery(fault).bounded for case in cases),
-                what="the volumes accept writes on another node",
+                goal="the volumes accept writes on another node",
                 timeout=max(seconds, 0.1),
                 interval=0.5,
                 growth=1.0,

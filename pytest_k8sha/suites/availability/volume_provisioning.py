@@ -171,5 +171,5 @@ def _await_bound(cluster: Cluster, claim: Object, within: float) -> ObservedTran
         return bound.hi is not None or requested > within  # a verdict needs one read after the time limit
 
     goal = f"claim {meta['name']} is bound"
-    wait_at_most(poll, what=goal, timeout=within + _WAIT_MARGIN, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(poll, goal=goal, timeout=within + _WAIT_MARGIN, interval=_POLL_INTERVAL, growth=1.0)
     return bound

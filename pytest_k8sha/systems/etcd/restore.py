@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.disaster_recovery.backup.plan import BUMP
+from pytest_k8sha.disaster_recovery.backup.plan import BUMP, EtcdPlan
 from pytest_k8sha.disaster_recovery.backup.reliability import Rta
 from pytest_k8sha.extension import Inconclusive, K8shaError, Outcome, UsageError, WaitTimeout, eventually, nonce
 from pytest_k8sha.faults.probes import canary, control_plane
@@ -41,7 +41,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.providers.base import Storage, Tools
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
     from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.faults.probes.outage import Fault, Outage
