@@ -13,19 +13,28 @@ from pytest_k8sha import _compat
 __version__ = "0.1.0"
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.fleet import Fleet
-    from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-    from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.core.model import Impact, ObjectRef, Severity, Verdict, nonce
-    from pytest_k8sha.faults.probes.api import apiread, apiwrite
-    from pytest_k8sha.faults.probes.availability import availability
-    from pytest_k8sha.faults.probes.pod_target import inside
-    from pytest_k8sha.faults.probes.target import Target
-    from pytest_k8sha.rules.catalogue import Cause, check
-    from pytest_k8sha.rules.denial import expect_denied
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster as Cluster
+    from pytest_k8sha.clusters.fleet import Fleet as Fleet
+    from pytest_k8sha.core.errors import Inconclusive as Inconclusive
+    from pytest_k8sha.core.errors import K8shaError as K8shaError
+    from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
+    from pytest_k8sha.core.finding import Finding as Finding
+    from pytest_k8sha.core.model import Impact as Impact
+    from pytest_k8sha.core.model import ObjectRef as ObjectRef
+    from pytest_k8sha.core.model import Severity as Severity
+    from pytest_k8sha.core.model import Verdict as Verdict
+    from pytest_k8sha.core.model import nonce as nonce
+    from pytest_k8sha.faults.probes.api import apiread as apiread
+    from pytest_k8sha.faults.probes.api import apiwrite as apiwrite
+    from pytest_k8sha.faults.probes.availability import availability as availability
+    from pytest_k8sha.faults.probes.pod_target import inside as inside
+    from pytest_k8sha.faults.probes.target import Target as Target
+    from pytest_k8sha.rules.catalogue import Cause as Cause
+    from pytest_k8sha.rules.catalogue import check as check
+    from pytest_k8sha.rules.denial import expect_denied as expect_denied
+    from pytest_k8sha.rules.judge import Judge as Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona as Persona
+    from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
 
 _EXPORTS = {
     "Cause": "pytest_k8sha.rules.catalogue",
@@ -52,30 +61,7 @@ _EXPORTS = {
     "nonce": "pytest_k8sha.core.model",
 }
 
-__all__ = [
-    "Cause",
-    "Cluster",
-    "Finding",
-    "Fleet",
-    "Impact",
-    "Inconclusive",
-    "Judge",
-    "K8shaError",
-    "NotEvaluated",
-    "ObjectRef",
-    "Persona",
-    "Severity",
-    "Target",
-    "Tenant",
-    "Verdict",
-    "apiread",
-    "apiwrite",
-    "availability",
-    "check",
-    "expect_denied",
-    "inside",
-    "nonce",
-]
+__all__ = sorted(_EXPORTS)
 
 
 def __getattr__(name: str) -> Any:

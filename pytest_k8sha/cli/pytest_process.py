@@ -7,8 +7,7 @@ import runpy
 import sys
 import tempfile
 import threading
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -141,7 +140,7 @@ def can_fork(chosen: Selection) -> bool:
     return sys.platform == "linux" and "pytest" not in sys.modules and chosen.built_in and threading.active_count() == 1
 
 
-def prepare_fork(argv: Sequence[str]) -> Callable[[], None]:
+def prepare_fork(argv: Sequence[str], env: Mapping[str, str]) -> Callable[[], None]:
     """Loads what both processes need, and returns the function that runs a `command_line` in the fork."""
     from pytest_k8sha.core.registry import systems
     from pytest_k8sha.reports import merge  # noqa: F401 - the plugin uses much of what it imports
@@ -149,14 +148,15 @@ def prepare_fork(argv: Sequence[str]) -> Callable[[], None]:
 
     systems()
     bundled_checks()
-    return partial(_run_pytest, argv)
 
+    def main() -> None:
+        os.environ.clear()
+        os.environ.update(env)
+        sys.argv[1:] = argv[3:]
+        sys.path[:1] = sys.path[:1] if sys.flags.safe_path else [str(Path.cwd())]
+        runpy.run_module("pytest", run_name="__main__", alter_sys=True)
 
-def _run_pytest(argv: Sequence[str]) -> None:
-    sys.argv[1:] = argv[3:]
-    if not sys.flags.safe_path:
-        sys.path[0] = str(Path.cwd())
-    runpy.run_module("pytest", run_name="__main__", alter_sys=True)
+    return main
 
 
 def environment() -> dict[str, str]:

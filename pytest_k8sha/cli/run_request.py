@@ -96,8 +96,8 @@ class RunRequest:
         record = folder / RECORD
         with temporary.folder() as scratch:  # pytest keeps the tmp_path of a user's tests where the user expects it
             env = environment() | ({"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {})
-            fork = prepare_fork(argv) if can_fork(selection) else None
-            code, interrupted = processes.interactive(argv, env=env, stdout_to_stderr=self.as_json, fork=fork)
+            main = prepare_fork(argv, env) if can_fork(selection) else None
+            code, interrupted = processes.interactive(argv, env=env, stdout_to_stderr=self.as_json, main=main)
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
         with signals.Interruption(quiet=True) as interruption:
             interruption.hold()  # an interrupted run gets its report too

@@ -14,9 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import clock, commands, signals
+from pytest_k8sha.core import clock, commands, fork, signals
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
-from pytest_k8sha.core.fork import Fork
 
 _PR_SET_PDEATHSIG = 1
 _CLONE_NEWUTS, _CLONE_NEWUSER = 0x04000000, 0x10000000
@@ -162,11 +161,12 @@ class Watchdog:
             )
         self.pipe = self._shell.stdin if self._shell else None
 
-    def watch(self, pid: int) -> None:
+    def watch(self, pid: int) -> ProcessId:
         program = ProcessId.of(pid) or ProcessId(pid, 0.0)
         if self.pipe:
             with contextlib.suppress(OSError):
                 self.pipe.write(f"{program.pid} {program.created!r}\n".encode())
+        return program
 
     def close(self) -> None:
         if self._shell:
@@ -371,36 +371,36 @@ def interactive(
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
     stdout_to_stderr: bool = False,
-    fork: Callable[[], None] | None = None,
+    main: Callable[[], None] | None = None,
 ) -> tuple[int, bool]:
     """Runs a program on this process's own terminal; returns its exit code and whether this process was interrupted.
 
     A Ctrl-C reaches the program as well, and SIGTERM and SIGHUP are passed on; this waits for its end, so that its
     teardown is not cut short. A SIGINT that no terminal sent may have reached this process alone, as from a CI server:
     the program gets a SIGTERM `LATE` seconds after it, which does nothing to one that is ending already.
-    With ``stdout_to_stderr`` the program's standard output goes to ours for errors. ``fork`` replaces the program:
-    a fork of this process calls it, and exits.
+    With ``stdout_to_stderr`` the program's standard output goes to ours for errors. With ``main``, a fork of this
+    process calls that function instead.
     """
     stdout = sys.stderr.fileno() if stdout_to_stderr else None
     with contextlib.closing(Watchdog()) as watchdog:
-        if fork:
-            child: Fork | subprocess.Popen[bytes] = Fork(fork, env=env, cwd=cwd, stdout=stdout, close=watchdog.pipe)
-        else:
-            child = subprocess.Popen([str(argument) for argument in argv], env=env, cwd=cwd, stdout=stdout)
-        watchdog.watch(child.pid)
-        return _forward_signals(child)
+        if main is None:
+            popen = subprocess.Popen([str(argument) for argument in argv], env=env, cwd=cwd, stdout=stdout)
+            watchdog.watch(popen.pid)
+            return _forward_signals(popen.send_signal, popen.wait)
+        program = watchdog.watch(pid := fork.start(main, stdout=stdout or 1, close=watchdog.pipe))
+        return _forward_signals(program.signal, lambda: os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 
 
-def _forward_signals(popen: Fork | subprocess.Popen[bytes]) -> tuple[int, bool]:
+def _forward_signals(send: Callable[[int], object], wait: Callable[[], int]) -> tuple[int, bool]:
     interrupted = False
 
     def forward(number: int, _: object) -> None:
         nonlocal interrupted
         interrupted = True
         if number != signal.SIGINT:
-            popen.send_signal(number)
+            send(number)
         elif not _in_foreground():
-            late = threading.Timer(LATE, popen.send_signal, [signal.SIGTERM])
+            late = threading.Timer(LATE, send, [signal.SIGTERM])
             late.daemon = True
             late.start()
 
@@ -411,7 +411,7 @@ def _forward_signals(popen: Fork | subprocess.Popen[bytes]) -> tuple[int, bool]:
         if signal.getsignal(signal_number) is not signal.SIG_IGN
     }
     try:
-        return popen.wait(), interrupted
+        return wait(), interrupted
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)

@@ -12,60 +12,12 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.plugin.fixtures import (
-    _k8sha,
-    _k8sha_target,
-    apply,
-    availability,
-    chaos,
-    cluster,
-    diagnostics,
-    eventually,
-    failover,
-    federation_engine,
-    federation_plan,
-    fleet,
-    fleet_overview,
-    guests,
-    judge,
-    k8sha_options,
-    namespace,
-    neighbour,
-    private_folder,
-    restore_plan,
-    run,
-    scratch,
-    tenant,
-    tenants,
-)
+from pytest_k8sha.plugin import fixtures
+from pytest_k8sha.plugin.fixtures import *  # noqa: F403 - pytest finds a plugin's fixtures in its module
+from pytest_k8sha.plugin.fixtures import _k8sha, _k8sha_target  # noqa: F401
 from pytest_k8sha.plugin.options import MARKERS, add_options, named
 
-__all__ = [
-    "_k8sha",
-    "_k8sha_target",
-    "apply",
-    "availability",
-    "chaos",
-    "cluster",
-    "diagnostics",
-    "eventually",
-    "failover",
-    "federation_engine",
-    "federation_plan",
-    "fleet",
-    "fleet_overview",
-    "guests",
-    "judge",
-    "k8sha_options",
-    "namespace",
-    "neighbour",
-    "private_folder",
-    "restore_plan",
-    "run",
-    "scratch",
-    "tenant",
-    "tenants",
-]
+__all__ = sorted(name for name, item in vars(fixtures).items() if getattr(item, "__module__", "") == fixtures.__name__)
 
 ROOT_FIXTURE = "_k8sha"
 """Every fixture of this plugin depends on it, so a test uses the plugin if this is in its fixture closure. A project's

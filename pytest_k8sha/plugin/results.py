@@ -178,7 +178,7 @@ class Results:
         if record is None:
             return
         record.close()
-        if self.session.config.pluginmanager.is_blocked(REPORT):
+        if not self.path or self.session.config.pluginmanager.is_blocked(REPORT):
             return
         out = self.session.options.out
         try:

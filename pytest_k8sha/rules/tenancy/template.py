@@ -25,7 +25,6 @@ from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.core.yaml_io.documents import Document, parse_file
 from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.rules.tenancy import impersonation
-from pytest_k8sha.rules.tenancy.network import policy
 from pytest_k8sha.rules.tenancy.tenant import Persona, TenancyModel, Tenant
 
 if TYPE_CHECKING:
@@ -65,6 +64,8 @@ def prepare(order: TenantOrder) -> tuple[TenantOrder, list[manifests.Manifest]]:
         )
         files = [p for p in sorted(order.template.rglob("*")) if p.suffix.lower() in SUFFIXES and p.name != TENANT_FILE]
     if files or order.overlays:
+        from pytest_k8sha.rules.tenancy.network import policy
+
         objects = manifests.load([*files, *order.overlays], values)
         policy.load([*files, *order.overlays], values=values)  # reports invalid NetworkPolicies with their line
     if not filled.personas:

@@ -163,7 +163,7 @@ def test_helpers_are_out_of_reach_of_the_terminal(tmp_path: Path, send: signal.S
 
 @pytest.mark.parametrize("number", ALL)
 @pytest.mark.parametrize("reach", [os.kill, os.killpg])
-@pytest.mark.parametrize("call", ["[sys.executable, 'program']", "[], fork=lambda: exec(open('program').read(), {})"])
+@pytest.mark.parametrize("call", ["[sys.executable, 'program']", "[], main=lambda: exec(open('program').read(), {})"])
 def test_a_signalled_parent_lets_its_program_end(
     tmp_path: Path, number: signal.Signals, reach: Callable[[int, int], None], call: str
 ) -> None:
