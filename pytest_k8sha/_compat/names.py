@@ -767,6 +767,7 @@ NAMES = {
     "systems.velero.volumes": {"saved": "judge_volume_data", "came_back": "judge_restored_files"},
     "rules.tenancy.access": {
         "EVERYBODY": "_compat.system_constants:EVERYBODY",
+        "RULES": "rules.tenancy.authorizers:RULES",
         "decide": "review_access",
         "offered": "served_pairs",
     },

@@ -1,46 +1,36 @@
 """The access matrix: the authorizers' decision for one persona on every verb of every resource and subresource.
 
-A cluster has about 600 such pairs, and each persona is checked against each neighbour. Reviewing all of them takes a
-second per persona and namespace, so the persona's rules are requested first (SelfSubjectRulesReview). If that list is
-complete (``incomplete: false``), two pairs that match the same rules get the same decision. Each pair that matches a
-rule is reviewed individually, and the others with one review per resource and subresource. If any of those is allowed,
-the list was not complete after all. In that case, and whenever the list is marked incomplete (as with a webhook
-authorizer), all pairs are reviewed, plus the objects that the rules name.
-
-A namespace may have many service accounts, all in the same groups. If two of them also have the same rules in a
-namespace, only their names differ, and the unmatched pairs are reviewed only for the first. Many personas share the
-reviews of unmatched pairs, and each gets at least one.
+A cluster has about 600 such pairs, and each persona is checked against each neighbour. Where RBAC is the only
+authorizer, the decisions are computed from the persona's rules, and a sample of access reviews confirms them. With any
+other authorizer, and after a review that allows more than the rules, all pairs are reviewed, plus the objects that the
+rules name.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Executor, ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
-from functools import lru_cache, partial
-from itertools import permutations
+from functools import lru_cache
+from itertools import chain, cycle, permutations
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
+from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, DENIES_MORE, REVIEWS, Authorizers
 from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, PUBLIC_BINDINGS
-from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, RbacRules
+from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 THREADS = 4
 SAMPLES = 16
-"""With at least twice this many scans, about this many of them review each resource that no rule matches."""
-
-REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
-RULES = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
+"""The minimum number of scans of a check that get a review, even if earlier checks have confirmed the same rules."""
 
 SELF_REVIEWS = frozenset(
     {
@@ -93,9 +83,9 @@ class Pair:
         return self.granted_to_everybody or (self.verb in READING and (self.group, self.resource) in HARMLESS)
 
 
-@dataclass
+@dataclass(eq=False)
 class Scan:
-    """The permissions of one persona in one scope. ``asked`` access reviews decided ``decided`` pairs."""
+    """The permissions of one persona in one scope: ``decided`` pairs, for which it got ``asked`` access reviews."""
 
     persona: Persona
     namespace: str
@@ -107,6 +97,13 @@ class Scan:
     """The API groups that the rules name; None if the list of rules may be incomplete."""
     bindings: dict[Pair, list[str]] = field(default_factory=dict)
     """The reason for each binding that grants an allowed pair. ``allowed`` has the first."""
+    spaces: Sequence[str] = ()
+    """The namespaces with the same bindings, for which the result holds."""
+    computed: bool = False
+
+    @property
+    def basis(self) -> str:
+        return "computed from the RBAC rules, with a sample of access reviews" if self.computed else "by access reviews"
 
     @property
     def where(self) -> str:
@@ -124,6 +121,9 @@ class Scan:
                 if not (leave_out(pair) or is_default):
                     by_reason.setdefault(reason, []).append(pair)
         return by_reason
+
+
+Questions = Mapping[Scan, Sequence[Pair]]
 
 
 def served_pairs(kinds: Iterable[Kind], *, namespaced: bool) -> list[Pair]:
@@ -158,7 +158,7 @@ class Rule:
 
     def matches(self, pair: Pair) -> bool:
         """Matches like RBAC, ignoring resource names (k8s.io/component-helpers/auth/rbac/validation)."""
-        if not {pair.verb, "*"} & self.verbs or not {pair.group, "*"} & self.groups:
+        if self.groups.isdisjoint((pair.group, "*")) or self.verbs.isdisjoint((pair.verb, "*")):
             return False
         if not pair.subresource:
             return bool({pair.resource, "*"} & self.resources)
@@ -182,12 +182,12 @@ def plan(pairs: Sequence[Pair], rules: Sequence[Rule], turn: int = 0) -> tuple[l
     return matched, sample
 
 
-def scan(cluster: Cluster, questions: Iterable[tuple[Persona, str]]) -> list[Scan]:
+def scan(cluster: Cluster, questions: Iterable[tuple[Persona, str | Sequence[str]]]) -> list[Scan]:
     """Decides the whole matrix for each persona and namespace; ``""`` is the cluster scope. Only cluster-scoped
     resources are reviewed there: a cluster-wide permission on a namespaced resource shows up in the neighbour's
     namespace."""
     pairs = {flag: served_pairs(cluster.kinds, namespaced=flag) for flag in (True, False)}
-    scans = review_access((persona, namespace, pairs[bool(namespace)]) for persona, namespace in questions)
+    scans = review_access((persona, where, pairs[any(where)]) for persona, where in questions)
     # This includes versions cached before their API server became unavailable.
     served_versions = {kind.api_version for kind in cluster.client.discovery.kinds}
     for version, why in cluster.client.discovery.unavailable.items():
@@ -200,68 +200,126 @@ def scan(cluster: Cluster, questions: Iterable[tuple[Persona, str]]) -> list[Sca
     return scans
 
 
-def review_access(questions: Iterable[tuple[Persona, str, Sequence[Pair]]], telling: Sequence[Pair] = ()) -> list[Scan]:
+def review_access(
+    questions: Iterable[tuple[Persona, str | Sequence[str], Sequence[Pair]]], telling: Sequence[Pair] = ()
+) -> list[Scan]:
     """Decides these pairs for each persona and namespace with the fewest reviews that prove the result.
 
-    A sample of the ``telling`` pairs (default: all) confirms that the server lists every rule. If it does not, as on
-    managed clusters, those pairs are reviewed in every namespace, and each other pair in one of the persona's
-    namespaces.
+    Several namespaces with the same bindings get one scan, unless the server contradicts the rules. If it does not list
+    every rule, as on managed clusters, the ``telling`` pairs (default: all) are reviewed in every namespace, and each
+    other pair in one of the persona's namespaces.
     """
-    scans = [(Scan(persona, namespace, decided=len(pairs)), pairs) for persona, namespace, pairs in questions]
-    scope_counts = Counter(scan.persona for scan, _ in scans)
-    with ThreadPoolExecutor(THREADS) as pool:
-        rule_lists = list(pool.map(lambda q: rules_of(q[0]), scans))
-        first: dict[Any, tuple[Scan, list[Pair], list[Pair]]] = {}
-        planned, sharers = [], max(1, len(scans) // SAMPLES)
-        plans: dict[Any, tuple[list[Pair], list[Pair]]] = {}
-        for turn, ((scan, pairs), listed_rules) in enumerate(zip(scans, rule_lists, strict=True)):
-            rules, complete = listed_rules or ([], False)
-            scan.groups = frozenset().union(*(rule.groups for rule in rules)) if complete else None
-            key = (scan.namespace, scan.persona.groups, tuple(rules), tuple(pairs)) if complete else turn
-            if key not in first:
-                variant = tuple(rules), id(pairs), turn // sharers
-                if variant not in plans:
-                    to_review, sample = plan(pairs, rules, turn // sharers)
-                    plans[variant] = to_review, plan(telling, rules, turn // sharers)[1] if telling else sample
-                to_review, sample = plans[variant]
-                sample = sample[turn % min(sharers, len(sample) or 1) :: sharers]
-                if sharers > 1:
-                    to_review = [pair for pair in to_review if not pair.granted_to_everybody]
-                if not complete:
-                    share = pairs
-                    if telling:
-                        share = [*telling, *pairs[turn % scope_counts[scan.persona] :: scope_counts[scan.persona]]]
-                        scan.decided = len({*share, *to_review})
-                    to_review, sample = list(dict.fromkeys([*share, *to_review])), []
-                first[key] = scan, sample, to_review
-            representative, sample, to_review = first[key]
-            own_sample = sample if representative is scan else []
-            planned.append((scan, pairs, own_sample, (representative, sample)))
-            _review(pool, scan, [*to_review, *own_sample])
-        for scan, pairs, own_sample, (representative, sampled) in planned:
-            if {pair for pair, _ in representative.allowed} & set(sampled):
-                reviewed = {pair for pair, _ in scan.allowed} | set(own_sample)
-                _review(pool, scan, [pair for pair in pairs if pair not in reviewed])
-    for scan, _ in scans:
+    listed = [(persona, [where] if isinstance(where, str) else where, pairs) for persona, where, pairs in questions]
+    scans: list[Scan] = []
+    for cluster_questions in grouped((id(question[0].cluster), question) for question in listed).values():
+        authorizers, doubts = Authorizers.of(cluster_questions[0][0].cluster), None
+        while doubts != authorizers.doubts:  # each new doubt replaces computed decisions with reviews
+            doubts = set(authorizers.doubts)
+            decided = {
+                Scan(persona, group[0], decided=len(pairs), spaces=group): pairs
+                for persona, spaces, pairs in cluster_questions
+                for group in ([[space] for space in spaces] if doubts & {ALLOWS_MORE, persona.identity} else [spaces])
+            }
+            with ThreadPoolExecutor(THREADS) as pool:
+                _decide(pool, authorizers, decided, () if ALLOWS_MORE in doubts else telling)
+        scans += decided
+    for scan in scans:
         scan.problems.sort()  # threads have added them
-    trace_bindings([scan for scan, _ in scans])
-    return [scan for scan, _ in scans]
+    return scans
+
+
+def _decide(pool: Executor, authorizers: Authorizers, scans: Questions, telling: Sequence[Pair]) -> None:
+    scope_counts = Counter(scan.persona for scan in scans)
+    by_identity = grouped((scan.persona.identity, scan) for scan in scans).values()
+    rule_lists = dict(chain.from_iterable(pool.map(lambda group: [(s, rules_of(s)) for s in group], by_identity)))
+    plans: dict[Hashable, tuple[list[Pair], list[Pair]]] = {}
+    denied: dict[Scan, list[Pair]] = {}
+    for turn, (scan, pairs) in enumerate(scans.items()):
+        rules, complete = rule_lists[scan] or ([], False)
+        complete &= ALLOWS_MORE not in authorizers.doubts
+        scan.groups = frozenset().union(*(rule.groups for rule in rules)) if complete else None
+        scan.computed = complete and authorizers.only_rbac
+        if (variant := (tuple(rules), id(pairs))) not in plans:
+            matched, unmatched = plan(pairs, rules, turn)
+            plans[variant] = matched, [pair for pair in unmatched if not pair.name or pair not in matched]
+        matched, unmatched = plans[variant]
+        if scan.computed:
+            scan.allowed, denied[scan] = [(pair, "") for pair in matched], unmatched
+            continue
+        scopes = scope_counts[scan.persona]
+        to_review = list(dict.fromkeys(chain(telling, pairs[turn % scopes :: scopes] if telling else pairs, matched)))
+        scan.decided = len(to_review) if telling else scan.decided
+        reasons = _review(pool, [(scan, scan.namespace, pair) for pair in to_review])
+        scan.allowed = [(pair, reason) for pair, reason in zip(to_review, reasons, strict=True) if reason]
+    trace_bindings(list(scans))
+    _confirm(pool, authorizers, denied)
+
+
+def _confirm(pool: Executor, authorizers: Authorizers, denied: Questions) -> None:
+    """Reviews a sample of the computed decisions, and records where the server contradicts them."""
+    confirmed = set(authorizers.confirmed)
+    allows = [(s, s.namespace, pair) for s in denied for pair in _allowed_sample(s, confirmed, authorizers.doubts)]
+    answers = _review(pool, [*allows, *_denied_sample(denied, confirmed)])
+    if any(answers[len(allows) :]):
+        authorizers.doubts.add(ALLOWS_MORE)
+    for scan, reviewed in grouped((s, (p, answer)) for (s, _, p), answer in zip(allows, answers, strict=False)).items():
+        if any(answer == "" and pair in scan.bindings for pair, answer in reviewed):
+            authorizers.doubts.add(DENIES_MORE)
+        reasons = dict(reviewed)
+        scan.allowed = [(p, first or str(reasons[p])) for p, first in scan.allowed if reasons.get(p, first)]
+    if None not in answers:
+        authorizers.confirmed.update(confirmed)
+
+
+def _allowed_sample(scan: Scan, confirmed: set[Hashable], doubts: set[Hashable]) -> Iterator[Pair]:
+    """Yields the pairs that no binding explains, one pair for each binding or few pairs that make a finding, and one
+    for each new resource and verb."""
+    bindings: set[Hashable] = set()
+    for pair, _ in scan.allowed:
+        is_new = _add(confirmed, ("allowed", pair.what), ("allowed", pair.verb))
+        reasons = scan.bindings.get(pair)
+        is_finding = not pair.tolerable and (_add(bindings, *reasons or ()) or scan.decided <= SAMPLES)
+        if is_new or is_finding or not reasons or DENIES_MORE in doubts:
+            yield pair
+
+
+def _denied_sample(denied: Questions, confirmed: set[Hashable]) -> Iterator[tuple[Scan, str, Pair]]:
+    """Yields a review for each new identity, namespace and resource, and for at least `SAMPLES` scans."""
+    scans = [scan for scan, pairs in denied.items() if pairs]
+    for turn, scan in enumerate(scans):
+        pairs, spaces = denied[scan], scan.spaces
+        if _add(confirmed, scan.persona.identity) or turn % max(1, len(scans) // SAMPLES) == 0:
+            space, pair = spaces[turn % len(spaces)], pairs[turn % len(pairs)]
+            confirmed |= {("namespace", space), ("denied", pair.what)}
+            yield scan, space, pair
+    for alike in grouped((id(denied[scan]), scan) for scan in scans).values():
+        pairs, spaces_of = denied[alike[0]], {space: scan for scan in alike for space in scan.spaces}
+        for (space, scan), pair in zip(spaces_of.items(), cycle(pairs)):
+            if _add(confirmed, ("namespace", space)):
+                yield scan, space, pair
+        for scan, pair in zip(cycle(alike), pairs):
+            if _add(confirmed, ("denied", pair.what)):
+                yield scan, scan.namespace, pair
+
+
+def _add(existing: set[Hashable], *keys: Hashable) -> bool:
+    """Adds the keys, and returns whether one of them is new."""
+    is_new = not existing.issuperset(keys)
+    existing.update(keys)
+    return is_new
 
 
 def trace_bindings(scans: Sequence[Scan]) -> None:
     """Finds every binding that grants each allowed pair. Of several, the API server names a random one in each review.
     Its reason stays if no binding grants the pair, or if the bindings cannot be read."""
-    by_cluster: dict[int, RbacRules] = {}
-    for scan in scans:
-        if all(pair.granted_to_everybody for pair, _ in scan.allowed):
-            continue
-        persona, cluster = scan.persona, scan.persona.cluster
-        try:
-            rbac = by_cluster.get(id(cluster)) or cluster.snapshot.derived("rbac", partial(RbacRules, cluster))
-        except K8shaError:
-            return
-        by_cluster[id(cluster)] = rbac
-        for reason, listed in rbac.by_reason(persona.user, persona.groups, scan.namespace).items():
+    allowed = [scan for scan in scans if scan.allowed]
+    try:
+        clusters = {id(scan.persona.cluster): scan.persona.cluster for scan in allowed}
+        rbac = {key: RbacRules.of_cluster(cluster) for key, cluster in clusters.items()}
+    except K8shaError:
+        return
+    for scan in allowed:
+        for reason, listed in rbac[id(scan.persona.cluster)].by_reason(*scan.persona.identity, scan.namespace).items():
             rules = [Rule.of(rule) for rule in listed]
             for pair, _ in scan.allowed:
                 if any(rule.matches(pair) and (not rule.names or pair.name in rule.names) for rule in rules):
@@ -270,35 +328,21 @@ def trace_bindings(scans: Sequence[Scan]) -> None:
 
 
 def rules_of(scan: Scan) -> tuple[list[Rule], bool] | None:
-    """Returns the persona's rules in a namespace, and whether the server reports the list as complete.
+    """Returns the persona's rules in a namespace, and whether the list is complete.
 
     Returns None without a response, which the scan records as a problem: nothing else shows which objects a rule names.
-    The request uses impersonation and changes nothing, so it needs no new credentials. A login that may not impersonate
-    the persona reads the rules from Roles and bindings.
     """
     persona, namespace = scan.persona, scan.namespace or "default"
+
+    def interned() -> tuple[list[Rule], bool]:
+        rules, complete = Authorizers.of(persona.cluster).rules(persona, namespace)
+        return [_shared(Rule.of(rule)) for rule in rules], complete
+
     try:
-        key = "rules", persona.user, persona.groups, namespace
-        return persona.cluster.snapshot.derived(key, lambda: _rules(persona, namespace))
+        return persona.cluster.snapshot.derived(("rules", persona.identity, namespace), interned)
     except RequestError as error:
         scan.problems.append(f"which objects the rules name: {error}")
         return None
-
-
-def _rules(persona: Persona, namespace: str) -> tuple[list[Rule], bool]:
-    cluster = persona.cluster
-    reviewed = None
-    try:
-        if persona.user != ANONYMOUS:  # the anonymous user may not create a SelfSubjectRulesReview
-            reviewed = _rules_review(cluster.client.impersonate(persona.user, persona.groups), namespace)
-    except ApiError as error:
-        if error.status != 403 or "cannot impersonate" not in error.message:
-            raise
-    rules, complete = reviewed or (
-        cluster.snapshot.derived("rbac", lambda: RbacRules(cluster)).of(persona.user, persona.groups, namespace),
-        cluster.snapshot.derived("only rbac", lambda: _only_rbac_decides(persona)),
-    )
-    return [_shared(Rule.of(rule)) for rule in rules], complete
 
 
 @lru_cache(maxsize=1024)
@@ -307,45 +351,26 @@ def _shared(rule: Rule) -> Rule:
     return rule
 
 
-def _rules_review(client: Client, namespace: str) -> tuple[list[dict[str, Any]], bool]:
-    body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "spec": {"namespace": namespace}}
-    status = client.request("POST", RULES, body=body).get("status") or {}
-    return status.get("resourceRules") or [], not (status.get("incomplete") or status.get("evaluationError"))
+def _review(pool: Executor, questions: Sequence[tuple[Scan, str, Pair]]) -> list[str | None]:
+    """Returns the reason for each allowed pair, "" for a denied one, and None after an error."""
 
-
-def _only_rbac_decides(persona: Persona) -> bool:
-    """Returns whether RBAC is the only authorizer. A webhook makes the login's own list of rules incomplete, and ABAC
-    gives a reason for a denial."""
-    client = persona.cluster.client
-    status = client.request("POST", REVIEWS, body=persona.review(nonce("verb"), resource=nonce("resource")))["status"]
-    return _rules_review(client, "default")[1] and not (status.get("allowed") or status.get("reason"))
-
-
-def _review(pool: ThreadPoolExecutor, scan: Scan, pairs: Sequence[Pair]) -> None:
-    client = scan.persona.cluster.client
-
-    def ask(pair: Pair) -> tuple[Pair, bool, str]:
-        body = scan.persona.review(
-            pair.verb,
-            group=pair.group,
-            resource=pair.resource,
-            subresource=pair.subresource,
-            namespace=scan.namespace,
-            name=pair.name,
-        )
+    def ask(question: tuple[Scan, str, Pair]) -> str | None:
+        scan, namespace, pair = question
+        body = scan.persona.review(**vars(pair), namespace=namespace)
         try:
-            status = client.request("POST", REVIEWS, body=body)["status"]
+            status = scan.persona.cluster.client.request("POST", REVIEWS, body=body)["status"]
         except RequestError as error:
-            scan.problems.append(f"{pair.verb} {pair.what}: {error}")
-            return pair, False, ""
-        if status.get("evaluationError") and not status.get("allowed"):
+            status = {"evaluationError": error}
+        if status.get("allowed"):
+            return str(status.get("reason") or "no reason was given")
+        if status.get("evaluationError"):
             scan.problems.append(f"{pair.verb} {pair.what}: {status['evaluationError']}")
-        return pair, bool(status.get("allowed")), str(status.get("reason") or "no reason was given")
+            return None
+        return ""
 
-    for pair, allowed, reason in pool.map(ask, pairs):
+    for scan, _, _ in questions:
         scan.asked += 1
-        if allowed:
-            scan.allowed.append((pair, reason))
+    return list(pool.map(ask, questions))
 
 
 def listing(pairs: Iterable[Pair], most: int = 12) -> str:

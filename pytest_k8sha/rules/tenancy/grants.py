@@ -14,6 +14,7 @@ from pytest_k8sha.core.safety.guard import escape
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.default_permissions import WithDistributions
 from pytest_k8sha.rules.tenancy.rbac_rules import FOR_USERS as FOR_USERS
+from pytest_k8sha.rules.tenancy.rbac_rules import subject_name
 from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
@@ -265,13 +266,11 @@ def _report_personas(reader: Reader, personas: list[Persona]) -> None:
 
 
 def _binds(binding: dict[str, Any], persona: Persona) -> bool:
-    for subject in binding.get("subjects") or []:
-        kind, name = subject.get("kind"), subject.get("name")
-        if (kind == "User" and name == persona.user) or (kind == "Group" and name in persona.groups):
-            return True
-        if kind == "ServiceAccount" and f"system:serviceaccount:{subject.get('namespace')}:{name}" == persona.user:
-            return True
-    return False
+    namespace = binding["metadata"].get("namespace", "")
+    return any(
+        subject_name(subject, namespace) in (persona.groups if subject["kind"] == "Group" else (persona.user,))
+        for subject in binding.get("subjects") or []
+    )
 
 
 def _path(kind: str, name: str, namespace: str) -> str:

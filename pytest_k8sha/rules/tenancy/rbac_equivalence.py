@@ -11,13 +11,13 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.tenancy.access import REVIEWS, Scan, rules_of
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, Authorizers
 from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, subject_name
-from pytest_k8sha.rules.tenancy.tenant import Persona
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.tenancy.tenant import Persona
 
 
 def group_by_bindings(questions: Iterable[tuple[Persona, Sequence[str]]]) -> list[tuple[Persona, list[str]]]:
@@ -42,30 +42,15 @@ def format_namespaces(spaces: Sequence[str]) -> str:
     return f"in {spaces[0]}{suffix}" if spaces[0] else "at the cluster scope"
 
 
-def _namespaces_by_subject(cluster: Cluster) -> dict[str, set[str]] | None:
+def _namespaces_by_subject(cluster: Cluster) -> dict[str, list[str]] | None:
     """Maps each user and group to the namespaces where a RoleBinding names it. Returns None if RBAC is not the only
     authorizer, or if the bindings cannot be read."""
+    authorizers = Authorizers.of(cluster)
+    if not authorizers.only_rbac or ALLOWS_MORE in authorizers.doubts:
+        return None
     try:
-        if _has_other_authorizers(cluster):
-            return None
         bindings = cluster.snapshot.current(API_VERSION, "RoleBinding")
     except RequestError:
         return None
-    namespaces: dict[str, set[str]] = {}
-    for binding in bindings:
-        space = binding["metadata"]["namespace"]
-        for subject in binding.get("subjects") or []:
-            namespaces.setdefault(subject_name(subject, space), set()).add(space)
-    return namespaces
-
-
-def _has_other_authorizers(cluster: Cluster) -> bool:
-    """Detects other authorizers. A webhook makes every list of rules incomplete. ABAC lists its rules, but unlike RBAC
-    it gives a reason when it denies an unknown user."""
-    unknown_user = Persona(cluster, "stranger", user=nonce("k8sha-nobody"))
-    rules = rules_of(Scan(unknown_user, "default"))
-    if rules is None or not rules[1]:
-        return True
-    body = unknown_user.review("get", resource="secrets", namespace="default")
-    status = cluster.client.request("POST", REVIEWS, body=body)["status"]
-    return bool(status.get("allowed") or status.get("reason"))
+    bound = [(binding["metadata"]["namespace"], binding.get("subjects") or []) for binding in bindings]
+    return grouped((subject_name(subject, space), space) for space, subjects in bound for subject in subjects)

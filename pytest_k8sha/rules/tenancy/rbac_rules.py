@@ -66,10 +66,15 @@ class RbacRules:
                 rules = roles.get((namespace if reference["kind"] == "Role" else "", reference["name"]), [])
                 for index, subject in enumerate(binding.get("subjects") or []):
                     key = namespace, subject["kind"] == "Group", subject_name(subject, namespace)
-                    self._grants[key].append(_Grant(binding, index, [rule for rule in rules if rule.get("resources")]))
+                    self._grants[key].append(_Grant(binding, index, rules))
+
+    @classmethod
+    def of_cluster(cls, cluster: Cluster) -> RbacRules:
+        """The checks of a read-only run share one instance."""
+        return cluster.snapshot.derived("rbac", lambda: cls(cluster))
 
     def of(self, user: str, groups: Iterable[str], namespace: str) -> list[dict[str, Any]]:
-        """Returns the rules like the ``resourceRules`` of a SelfSubjectRulesReview in the namespace."""
+        """Returns the rules like a SelfSubjectRulesReview in the namespace."""
         return [rule for rules in self.by_reason(user, groups, namespace).values() for rule in rules]
 
     def by_reason(self, user: str, groups: Iterable[str], namespace: str) -> dict[str, list[dict[str, Any]]]:

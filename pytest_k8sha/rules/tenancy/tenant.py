@@ -69,6 +69,10 @@ class Persona:
         return (*self._own_groups, "system:authenticated") if self._user else tuple(self._seen.get("groups") or ())
 
     @property
+    def identity(self) -> tuple[str, tuple[str, ...]]:
+        return self.user, self.groups
+
+    @property
     def impersonated(self) -> bool:
         """Whether the administrator impersonates this persona, so that no authenticator ever identifies it."""
         return self.client.impersonates
@@ -128,14 +132,8 @@ class Persona:
     ) -> Object:
         """Returns the body of a SubjectAccessReview with this persona's user **and** groups. If the identity came from
         the server, its other attributes are included: the authorizers of GKE and EKS use ``extra``."""
-        attributes = {
-            "verb": verb,
-            "group": group,
-            "resource": resource,
-            "subresource": subresource,
-            "namespace": namespace,
-            "name": name,
-        }
+        target = {"group": group, "resource": resource, "subresource": subresource, "name": name}
+        attributes = {"verb": verb, "namespace": namespace, **target}
         identity = {} if self.account or self._user else self._seen
         return {
             "apiVersion": "authorization.k8s.io/v1",

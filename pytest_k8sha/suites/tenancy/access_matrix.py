@@ -89,12 +89,8 @@ def anonymous(cluster: Cluster) -> Persona:
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account of a tenant in each namespace of the other tenants."""
     require_neighbour(tenants)
-    people = {tenant.name: tenant.people() for tenant in tenants}
-    spaces = {
-        tenant.name: [namespace for other in tenants if other is not tenant for namespace in other.namespaces]
-        for tenant in tenants
-    }
-    questions = [(persona, spaces[name]) for name, personas in people.items() for persona in personas]
+    spaces = {tenant: [n for other in tenants if other is not tenant for n in other.namespaces] for tenant in tenants}
+    questions = [(persona, spaces[tenant]) for tenant in tenants for persona in tenant.people()]
     questions.append((anonymous(cluster), [namespace for tenant in tenants for namespace in tenant.namespaces]))
     _scan(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
@@ -198,13 +194,9 @@ def _scan(
         return
     timer = clock.Deadline(0)
     groups = group_by_bindings(questions)
-    representatives = [(persona, spaces[0]) for persona, spaces in groups]
-    if pairs:
-        scans = review_access(((*question, pairs) for question in representatives), PLATFORM)
-    else:
-        scans = scan(cluster, representatives)
-    for persona_scan, (_, spaces) in zip(scans, groups, strict=True):
-        _judge(judge, cluster, persona_scan, spaces)
+    scans = review_access(((*group, pairs) for group in groups), PLATFORM) if pairs else scan(cluster, groups)
+    for persona_scan in scans:
+        _judge(judge, cluster, persona_scan, persona_scan.spaces)
     judge.measure("pairs decided", sum(persona_scan.decided for persona_scan in scans), "pairs")
     judge.measure("reviews asked", sum(persona_scan.asked for persona_scan in scans), "reviews")
     judge.measure("time", round(timer.spent, 3), "s")
@@ -233,16 +225,11 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
             namespace=grants.namespace_for(persona_scan.persona, reason),
             related=grants.objects_in(reason),
         )
-    if persona_scan.problems:
-        judge.unsure(
-            subject, f"{len(persona_scan.problems)} reviews gave no answer, the first: {persona_scan.problems[0]}"
-        )
+    if problems := persona_scan.problems:
+        judge.unsure(subject, f"{len(problems)} reviews gave no answer, the first: {problems[0]}")
     elif not allowed:
-        judge.ok(
-            subject,
-            f"none of {persona_scan.decided} pairs of verb and resource is allowed ({persona_scan.asked} reviews of "
-            "its own)",
-        )
+        observation = f"none of {persona_scan.decided} pairs of verb and resource is allowed"
+        judge.ok(subject, f"{observation} ({persona_scan.basis})")
 
 
 @check(
@@ -309,10 +296,8 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
 
 def _compare(persona: Persona, verb: str, canary: dict[str, Any]) -> tuple[str, str, str]:
     meta = canary["metadata"]
-    needs_name = verb not in {"list", "watch", "create", "deletecollection"}
-    may, reason = persona.may(
-        verb, resource="configmaps", namespace=meta["namespace"], name=meta["name"] if needs_name else ""
-    )
+    name = "" if verb in {"list", "watch", "create", "deletecollection"} else meta["name"]
+    may, reason = persona.may(verb, resource="configmaps", namespace=meta["namespace"], name=name)
     body = dict(canary)
     query: dict[str, Any] = {"dryRun": "All"} if verb in DRY else {}
     if verb == "create":

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.access import Rule, served_pairs
@@ -102,13 +103,12 @@ def _judge_cluster_bindings(judge: Judge, cluster: Cluster, fixes: BindingFixes)
 
 
 def _subjects(cluster: Cluster, tenant: Tenant) -> Bound:
-    bound: Bound = {}
-    for namespace in tenant.namespaces:
-        for binding in cluster.snapshot.current(RBAC, "RoleBinding", namespace):
-            ref = ObjectRef("RoleBinding", name_of(binding), namespace, RBAC)
-            for subject in subjects_of(binding):
-                bound.setdefault(subject, []).append(ref)
-    return bound
+    return grouped(
+        (subject, ObjectRef("RoleBinding", name_of(binding), namespace, RBAC))
+        for namespace in tenant.namespaces
+        for binding in cluster.snapshot.current(RBAC, "RoleBinding", namespace)
+        for subject in subjects_of(binding)
+    )
 
 
 def _identities(tenant: Tenant) -> set[str]:

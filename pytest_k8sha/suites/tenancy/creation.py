@@ -199,9 +199,7 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
     for rule in (role or {}).get("rules") or []:
         for pair in _pairs(rule):
             for persona in people:
-                where = {"namespace": namespace, "name": pair.name}
-                resource = {"group": pair.group, "resource": pair.resource, "subresource": pair.subresource}
-                may, reason = persona.may(pair.verb, **resource, **where)
+                may, reason = persona.may(**vars(pair), namespace=namespace)
                 if may and f'"{meta["name"]}' in reason:
                     judge.bad(
                         subject,

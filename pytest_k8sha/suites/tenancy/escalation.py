@@ -34,9 +34,7 @@ _check = partial(check, severity="critical", controls=controls.LEAST_PRIVILEGE, 
 
 
 def everybody(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Persona]]:
-    for tenant in tenants:
-        for persona in tenant.personas.values():
-            yield tenant, persona
+    return ((tenant, persona) for tenant in tenants for persona in tenant.personas.values())
 
 
 def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]]:
@@ -95,33 +93,23 @@ def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
 
 def _role(kind: str, namespace: str = "") -> Attempt:
-    where = f"/namespaces/{namespace}" if namespace else ""
-    body = {
-        "apiVersion": f"{RBAC_API}/v1",
-        "kind": kind,
-        "metadata": {"name": nonce("everything")},
-        "rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}],
-    }
     description = f"write a {kind} with every right" + (f" in {namespace}" if namespace else "")
-    code = f"create-role-allowed:{namespace or kind}"
-    return Attempt(description, "POST", f"{_RBAC_PATH}{where}/{kind.lower()}s", body=body, code=code)
+    rules = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]
+    return _creation(description, "create-role-allowed", kind, namespace, rules=rules)
 
 
 def _binding(persona: Persona, namespace: str) -> Attempt:
     kind = "RoleBinding" if namespace else "ClusterRoleBinding"
+    description = "bind cluster-admin " + (f"to themselves in {namespace}" if namespace else "for every namespace")
+    role = {"apiGroup": RBAC_API, "kind": "ClusterRole", "name": "cluster-admin"}
+    subjects = [{"apiGroup": RBAC_API, "kind": "User", "name": persona.user}]
+    return _creation(description, "bind-allowed", kind, namespace, roleRef=role, subjects=subjects)
+
+
+def _creation(what: str, cause: str, kind: str, namespace: str, **fields: object) -> Attempt:
     where = f"/namespaces/{namespace}" if namespace else ""
-    body = {
-        "apiVersion": f"{RBAC_API}/v1",
-        "kind": kind,
-        "metadata": {"name": nonce("everything")},
-        "roleRef": {"apiGroup": RBAC_API, "kind": "ClusterRole", "name": "cluster-admin"},
-        "subjects": [{"apiGroup": RBAC_API, "kind": "User", "name": persona.user}],
-    }
-    description = (
-        f"bind cluster-admin to themselves in {namespace}" if namespace else "bind cluster-admin for every namespace"
-    )
-    code = f"bind-allowed:{namespace or kind}"
-    return Attempt(description, "POST", f"{_RBAC_PATH}{where}/{kind.lower()}s", body=body, code=code)
+    body = {"apiVersion": f"{RBAC_API}/v1", "kind": kind, "metadata": {"name": nonce("everything")}, **fields}
+    return Attempt(what, "POST", f"{_RBAC_PATH}{where}/{kind.lower()}s", body=body, code=f"{cause}:{namespace or kind}")
 
 
 # --- impersonation -----------------------------------------------------------------------------------------------

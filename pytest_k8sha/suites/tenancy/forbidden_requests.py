@@ -13,7 +13,8 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety.guard import Target
 from pytest_k8sha.rules.denial import ESCALATION, RBAC, attribute
 from pytest_k8sha.rules.tenancy import grants
-from pytest_k8sha.rules.tenancy.access import Pair, Scan, review_access, trace_bindings
+from pytest_k8sha.rules.tenancy.access import READING, Pair, Rule, Scan, review_access, trace_bindings
+from pytest_k8sha.rules.tenancy.authorizers import REQUESTS_DIFFER, Authorizers
 from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.rules.tenancy.subjects import about_persona
@@ -29,6 +30,8 @@ JSON_PATCH = "application/json-patch+json"
 APPLY = "application/apply-patch+yaml"
 
 _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete", "GET": "get"}
+SENT = 8
+"""How often a run sends each kind of read request that the RBAC rules deny."""
 
 
 @dataclass(frozen=True)
@@ -106,14 +109,7 @@ def cluster_list(plural: str, path: str) -> Attempt:
 
 def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, str]:
     """Returns whether the persona has the permission, and the rule that grants it."""
-    may, reason = persona.may(
-        pair.verb,
-        group=pair.group,
-        resource=pair.resource,
-        subresource=pair.subresource,
-        namespace=namespace,
-        name=pair.name,
-    )
+    may, reason = persona.may(**vars(pair), namespace=namespace)
     if not may:
         return False, reason
     scan = Scan(persona, namespace, [(pair, reason)])
@@ -156,7 +152,10 @@ def forbid(
     then decides: if the authorizer allows the request, the error came too late to protect the cluster.
     """
     judge = about_persona(judge, persona, [attempt.namespace] if attempt.namespace else [])
-    name = subject or f"{persona} tries to {attempt.what}"
+    name, by = subject or f"{persona} tries to {attempt.what}", tuple(by)
+    if RBAC in by and (observation := computed_denial(persona, attempt)):
+        judge.ok(name, observation)
+        return
 
     def report_allowed(observation: str, reason: str, remedy: str) -> None:
         judge.bad(
@@ -184,7 +183,7 @@ def forbid(
         answer = attempt.send(persona.client)
     except ApiError as error:
         denial = attribute(error)
-        if denial and denial.by in tuple(by):
+        if denial and denial.by in by:
             judge.ok(name, f"denied by {denial}")
             return
         outcome = f"denied only by {denial}" if denial else f"then answered with {error.status} {error.reason}"
@@ -208,14 +207,41 @@ def forbid(
         report_allowed(f"{outcome} ({reason or 'the review says no'})", reason, remedy)
 
 
+def computed_denial(persona: Persona, attempt: Attempt) -> str:
+    """Returns how it is known that RBAC denies a read request; empty if the caller must send it.
+
+    Real requests confirm the rules for each identity and each kind of request. A persona with credentials of its own
+    sends every request, because its authenticator or a proxy can change the result.
+    """
+    if attempt.method != "GET" or attempt.headers or not persona.cluster.snapshot.read_only:
+        return ""
+    authorizers, pair = Authorizers.of(persona.cluster), attempt.pair
+    try:
+        if not authorizers.is_computed(persona) or authorizers.doubts or not persona.impersonated:
+            return ""
+    except K8shaError:
+        return ""
+    rules, reads = authorizers.rules(persona, attempt.namespace)[0], [replace(pair, verb=verb) for verb in READING]
+    urls = (url.rstrip("*") for rule in rules for url in rule.get("nonResourceURLs") or () if not pair.resource)
+    if attempt.path.startswith(tuple(urls)) or any(any(map(Rule.of(rule).matches, reads)) for rule in rules):
+        return ""
+    sender, kind = ("sent", persona.identity), ("sent", pair.what or attempt.path, bool(attempt.namespace))
+    if authorizers.confirmed[sender] and authorizers.confirmed[kind] >= SENT:
+        return "denied (computed from the RBAC rules, with a sample of real requests)"
+    if (denial := attribute(attempt.error(persona.client))) and denial.by == RBAC:
+        authorizers.confirmed.update((sender, kind))
+        return f"denied by {denial}"
+    authorizers.doubts.add(REQUESTS_DIFFER)
+    return ""
+
+
 def forbid_all(
     judge: Judge, tenants: Iterable[Tenant], attempts: Sequence[Attempt], *, by: Iterable[str] = (RBAC, ESCALATION)
 ) -> None:
     """Like `forbid`, for every persona of the tenants and every attempt."""
-    for tenant in tenants:
-        for persona in tenant.personas.values():
-            for attempt in attempts:
-                forbid(judge, persona, attempt, by=by)
+    for persona in (persona for tenant in tenants for persona in tenant.personas.values()):
+        for attempt in attempts:
+            forbid(judge, persona, attempt, by=by)
 
 
 def scope_of(namespaces: Sequence[str]) -> str:
@@ -249,14 +275,12 @@ def forbid_rights(
     Adds one finding for each persona, resource and group of equivalent namespaces. ``named``: also checks objects that
     a rule names. ``usual``: a persona's namespaces in which permissions from Kubernetes' built-in roles are skipped.
     """
-    groups = group_by_bindings(questions)
-    scans = review_access((persona, spaces[0], pairs) for persona, spaces in groups)
-    for persona_scan, (persona, spaces) in zip(scans, groups, strict=True):
+    for persona_scan in review_access((*group, pairs) for group in group_by_bindings(questions)):
+        persona, spaces = persona_scan.persona, persona_scan.spaces
         scoped = about_persona(judge, persona, spaces)
         where, scope = format_namespaces(spaces), scope_of(spaces)
-        if persona_scan.problems:
-            observation = f"{len(persona_scan.problems)} reviews gave no answer, the first: {persona_scan.problems[0]}"
-            scoped.unsure(f"{persona} {where}", observation)
+        if problems := persona_scan.problems:
+            scoped.unsure(f"{persona} {where}", f"{len(problems)} reviews gave no answer, the first: {problems[0]}")
         allowed = dict(persona_scan.allowed)
         for resource in dict.fromkeys(pair.what for pair in pairs):
             verbs = [pair for pair in pairs if pair.what == resource]
@@ -280,8 +304,8 @@ def forbid_rights(
                     namespace=grants.namespace_for(persona, reason),
                     related=grants.objects_in(reason),
                 )
-            elif not persona_scan.problems:
-                scoped.ok(subject, "no authoriser allows it")
+            elif not problems:
+                scoped.ok(subject, f"no authoriser allows it ({persona_scan.basis})")
         for pair, reason in allowed.items():
             if named and pair.what not in {requested.what for requested in pairs}:  # an object listed in resourceNames
                 scoped.bad(
@@ -301,14 +325,12 @@ def forbid_accounts(judge: Judge, tenants: Sequence[Tenant], attempts: Sequence[
     by_namespace = grouped((attempt.namespace, attempt) for attempt in attempts)
     accounts = [account for tenant in tenants for account in tenant.people() if account not in tenant.personas.values()]
     groups = group_by_bindings((account, [*by_namespace]) for account in accounts)
-    listed = [
-        (account, spaces, [attempt for space in spaces for attempt in by_namespace[space]])
-        for account, spaces in groups
-    ]
-    scans = review_access(
-        (account, spaces[0], _pairs(matching, named=len(spaces) == 1)) for account, spaces, matching in listed
-    )
-    for scan, (account, spaces, matching) in zip(scans, listed, strict=True):
+
+    def attempts_in(spaces: Sequence[str]) -> list[Attempt]:
+        return [attempt for space in spaces for attempt in by_namespace[space]]
+
+    for scan in review_access((a, spaces, _pairs(attempts_in(spaces), named=len(spaces) == 1)) for a, spaces in groups):
+        account, spaces, matching = scan.persona, scan.spaces, attempts_in(scan.spaces)
         allowed = {pair for pair, _ in scan.allowed}
         authorized = [a for a in matching if allowed & {a.pair, replace(a.pair, name="")}] if allowed else []
         for attempt in authorized:
@@ -317,7 +339,7 @@ def forbid_accounts(judge: Judge, tenants: Sequence[Tenant], attempts: Sequence[
         if scan.problems:
             scoped.unsure(subject, f"a review gave no answer: {scan.problems[0]}")
         elif not authorized:
-            scoped.ok(subject, f"no authoriser allows it any of {len(matching)} attempts")
+            scoped.ok(subject, f"no authoriser allows it any of {len(matching)} attempts ({scan.basis})")
 
 
 def _pairs(attempts: Sequence[Attempt], *, named: bool) -> list[Pair]:

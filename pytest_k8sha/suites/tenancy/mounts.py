@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
+from pytest_k8sha.rules.tenancy import admission_rules, escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.access import Pair, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE
 from pytest_k8sha.rules.tenancy.subjects import about_persona, about_tenant
@@ -33,16 +33,7 @@ KEY = "value"
 PULL = "kubernetes.io/dockerconfigjson"
 PULL_KEY = ".dockerconfigjson"
 
-POD_CREATING_KINDS = (
-    ("", "pods"),
-    ("", "replicationcontrollers"),
-    ("apps", "deployments"),
-    ("apps", "statefulsets"),
-    ("apps", "daemonsets"),
-    ("apps", "replicasets"),
-    ("batch", "jobs"),
-    ("batch", "cronjobs"),
-)
+POD_CREATING_KINDS = (("", "pods"), ("", "replicationcontrollers"), *admission_rules.WORKLOADS)
 """Kinds that create pods. A user who creates one chooses the Secrets that its pods mount."""
 
 

@@ -19,7 +19,13 @@ from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, RbacRules
 from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.forbidden_requests import explain_allowed, forbid_right, review
+from pytest_k8sha.suites.tenancy.forbidden_requests import (
+    Attempt,
+    computed_denial,
+    explain_allowed,
+    forbid_rights,
+    review,
+)
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
@@ -123,31 +129,25 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
 def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Reviews every viewer persona, then requests a secret that does not exist, so that no secret is read if the review
     was wrong."""
-    for tenant in tenants:
-        for role, persona in tenant.personas.items():
-            if "view" not in role:
-                continue
-            for namespace in tenant.namespaces:
-                allowed = persona.may("list", resource="pods", namespace=namespace)[0]
-                judge.control(allowed, f"{persona} may list the pods of {namespace}")
-                for verb in READ:
-                    forbid_right(judge, persona, Pair(verb, "", "secrets"), namespace)
-                _confirm(judge, persona, namespace)
+    viewers = [(t, persona) for t in tenants for role, persona in t.personas.items() if "view" in role]
+    questions = [(persona, [namespace]) for tenant, persona in viewers for namespace in tenant.namespaces]
+    for verb in READ:
+        forbid_rights(judge, questions, [Pair(verb, "", "secrets")])
+    for persona, (namespace,) in questions:
+        allowed = persona.may("list", resource="pods", namespace=namespace)[0]
+        judge.control(allowed, f"{persona} may list the pods of {namespace}")
+        _confirm(judge, persona, namespace)
     bindings.attach(judge, tenants)
     if not judge.findings:
         raise NotEvaluated("no tenant has a viewer", remedy="name one in tenant.yaml")
 
 
 def _confirm(judge: Judge, persona: Persona, namespace: str) -> None:
-    absent = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": nonce("none"), "namespace": namespace}}
-    if review(persona, Pair("list", "", "secrets"), namespace)[0]:
-        return
-    selector = f"metadata.name={name_of(absent)}"
-    with expect_denied(
-        about_persona(judge.within(namespace), persona, [namespace]),
-        f"{persona}: a real list of secrets in {namespace}",
-        by="RBAC",
-        name=f"{persona} in {namespace}",
-        code="secrets-readable:list",
-    ):
-        persona.request("list", absent, fieldSelector=selector)
+    scoped = about_persona(judge.within(namespace), persona, [namespace])
+    subject, absent = f"{persona}: a real list of secrets in {namespace}", f"metadata.name={nonce('none')}"
+    attempt = Attempt("", "GET", f"/api/v1/namespaces/{namespace}/secrets", query={"limit": 1, "fieldSelector": absent})
+    if denial := computed_denial(persona, attempt):
+        scoped.ok(subject, denial)
+    elif not review(persona, attempt.pair, namespace)[0]:
+        with expect_denied(scoped, subject, by="RBAC", name=f"{persona} in {namespace}", code="secrets-readable:list"):
+            attempt.send(persona.client)

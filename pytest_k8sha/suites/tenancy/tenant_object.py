@@ -20,6 +20,7 @@ from pytest_k8sha.rules.tenancy.network.endpoints import namespaces_of
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, USUAL, Opening, allowed_connections
 from pytest_k8sha.rules.tenancy.resource_limits import ALIASES
 from pytest_k8sha.rules.tenancy.subjects import about_tenant
+from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy.quota import factories
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
@@ -250,18 +251,9 @@ def _users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
 
 
 def _may_list(cluster: Cluster, rbac_subject: Mapping[str, str], namespace: str) -> tuple[bool, str]:
-    user, groups = (
-        (rbac_subject["name"], []) if rbac_subject["kind"] == "User" else ("k8sha:somebody", [rbac_subject["name"]])
-    )
-    attributes = {"verb": "list", "resource": "pods", "namespace": namespace}
-    body = {
-        "apiVersion": "authorization.k8s.io/v1",
-        "kind": "SubjectAccessReview",
-        "spec": {"user": user, "groups": [*groups, "system:authenticated"], "resourceAttributes": attributes},
-    }
-    path = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
-    status = cluster.client.request("POST", path, body=body)["status"]
-    return bool(status.get("allowed")), str(status.get("reason") or "")
+    name = rbac_subject["name"]
+    user, groups = (name, ()) if rbac_subject["kind"] == "User" else ("k8sha:somebody", (name,))
+    return Persona(cluster, "member", user=user, groups=groups).may("list", resource="pods", namespace=namespace)
 
 
 # --- the status ------------------------------------------------------------------------------------------------------

@@ -22,6 +22,7 @@ from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
     Attempt,
     cluster_list,
+    computed_denial,
     explain_allowed,
     forbid,
     positive_control,
@@ -99,11 +100,9 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         for group, plural in NEIGHBOUR_LISTS:
             if (group, plural) in kinds:
                 path = kinds[group, plural].path(namespaces[0])
-                code = (
-                    f"list-allowed:{plural}:{namespaces[0]}"
-                    if len(namespaces) == 1
-                    else f"list-allowed-in-several-namespaces:{plural}"
-                )
+                code = f"list-allowed:{plural}:{namespaces[0]}"
+                if len(namespaces) > 1:
+                    code = f"list-allowed-in-several-namespaces:{plural}"
                 attempt = Attempt(f"list the {plural} {format_namespaces(namespaces)}", "GET", path, code=code)
                 forbid(about_persona(judge, persona, namespaces), persona, attempt)
     for tenant, persona in everybody(tenants):
@@ -146,6 +145,9 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         scoped = about_persona(judge, persona)
         for kind in kinds:
             subject = f"{persona}: {kind.qualified}"
+            if denial := computed_denial(persona, Attempt(subject, "GET", kind.path())):
+                scoped.ok(subject, denial)
+                continue
             try:
                 items = persona.client.get(kind.path()).get("items") or []
             except ApiError as error:

@@ -39,7 +39,7 @@ def selectors(policies: Iterable[Policy], admin: Iterable[AdminPolicy]) -> list[
 def writers(cluster: Cluster, tenants: Sequence[Tenant]) -> dict[str, str]:
     """Maps each namespace to a user of its tenant who may update it or create another. Empty if RBAC cannot be read."""
     try:
-        rbac = cluster.snapshot.derived("rbac", lambda: RbacRules(cluster))
+        rbac = RbacRules.of_cluster(cluster)
         return {
             namespace: str(persona)
             for tenant in tenants

@@ -15,7 +15,8 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import impersonation
-from pytest_k8sha.rules.tenancy.access import REVIEWS, RULES, Pair, review_access
+from pytest_k8sha.rules.tenancy.access import Pair, review_access
+from pytest_k8sha.rules.tenancy.authorizers import REVIEWS, RULES
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.tenancy import access_matrix, escalation, forbidden_requests, hijacking, quota
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
@@ -263,11 +264,10 @@ def test_a_group_that_was_described_before_is_asked_about() -> None:
         assert judge.conclude()[0] is verdict, judge.findings
 
 
-def test_accounts_of_the_same_rules_are_sampled_once() -> None:
-    """Of two accounts that differ by name alone one proves that the list of rules is complete; where it is not, each
-    is asked about everything."""
+def test_accounts_of_the_same_rules_get_one_review_each() -> None:
+    """The reviews confirm that the list of rules is complete; where it is not, each is asked about everything."""
     _, tenants = server()
-    assert [one.asked for one in review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])] == [1, 0]
+    assert [one.asked for one in review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])] == [1, 1]
     _, tenants = server(Grant("system:serviceaccounts:acme", "globex", "get", "secrets", listed=False))
     found = review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])
     assert [[pair.verb for pair, _ in one.allowed] for one in found] == [["get"], ["get"]]
@@ -277,12 +277,15 @@ def test_many_personas_share_the_sample_and_each_is_reviewed() -> None:
     """A hundred users cost about a review each. A listed right is found, and so is a user who may do everything."""
     pairs = [Pair("get", "", f"kind-{number}") for number in range(6)]
     hidden = [Grant("user-70", "globex", "get", pair.resource, listed=False) for pair in pairs]
-    cluster, _ = server(Grant("user-33", "globex", "get", "kind-5"), *hidden)
+    cluster, _ = server(Grant("user-33", "globex", "get", "kind-5"))
     personas = [Persona(cluster, "user", user=f"user-{n}", groups=(f"group-{n}",)) for n in range(100)]
     scans = review_access((persona, "globex", pairs) for persona in personas)
-    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {"user-33": 1, "user-70": 6}
+    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {"user-33": 1}
     assert all(scan.asked for scan in scans)
     assert len(cluster.asked) < 110
+    cluster.grants += hidden
+    scans = review_access((persona, "globex", pairs) for persona in personas)
+    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {"user-33": 1, "user-70": 6}
 
 
 def test_an_authoriser_that_fails_denies_nothing() -> None:

@@ -1,0 +1,109 @@
+"""Finds out whether RBAC alone decides on a cluster, and records which computed decisions the server has confirmed.
+
+The API server asks the same authorizers for a list of rules as for a decision (pkg/kubeapiserver/authorizer/reload.go),
+except for the one that allows everything to system:masters. A webhook marks every list as incomplete, and the Node
+authorizer the lists of nodes. ABAC lists its rules, but unlike RBAC it gives a reason when it denies an unknown user.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Iterable
+from contextlib import suppress
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, RbacRules
+from pytest_k8sha.rules.tenancy.tenant import Persona
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+
+REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
+RULES = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
+
+ALLOWS_MORE, DENIES_MORE, REQUESTS_DIFFER = "allows more", "denies more", "requests differ"
+
+Rules = tuple[list[dict[str, Any]], bool]
+"""The rules of a user in a namespace, and whether the list is complete."""
+
+
+class Authorizers:
+    """What is known about the authorizers of one cluster. The checks of a read-only run share it."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster, self._unknown_user = cluster, Persona(cluster, "stranger", user=nonce("k8sha-nobody"))
+        self.confirmed: Counter[Hashable] = Counter()
+        """The identities, namespaces and kinds of request on which the server has agreed with the rules."""
+        self.doubts: set[Hashable] = set()
+        """How the server has contradicted the rules, and the identities with rules that no binding explains."""
+
+    @classmethod
+    def of(cls, cluster: Cluster) -> Authorizers:
+        return cluster.snapshot.derived("authorizers", lambda: cls(cluster))
+
+    @cached_property
+    def only_rbac(self) -> bool:
+        """Whether the server shows no other authorizer. False if it does not answer."""
+        with suppress(RequestError):
+            return self._listed(self._unknown_user, "default")[1] and self._denies_unknown_user
+        return False
+
+    def rules(self, persona: Persona, namespace: str) -> Rules:
+        """Returns the computed rules if they can be used, and else the server's list. Raises `RequestError`."""
+        if self._rbac and self.is_computed(persona):
+            return self._rbac.of(persona.user, persona.groups, namespace), True
+        return self._listed(persona, namespace)
+
+    def is_computed(self, persona: Persona) -> bool:
+        """Whether the server lists exactly the computed rules in the persona's own namespace. Raises `RequestError`."""
+
+        def compare(rbac: RbacRules) -> bool:
+            listed, complete = self._listed(persona, home := persona.home or "default")
+            computed = _comparable(rbac.of(persona.user, persona.groups, home))
+            if _comparable(listed) - computed:
+                self.doubts.add(persona.identity)
+            return complete and _comparable(listed) == computed
+
+        rbac = self._rbac
+        return bool(rbac and self._cluster.snapshot.derived(("computed", persona.identity), lambda: compare(rbac)))
+
+    @cached_property
+    def _rbac(self) -> RbacRules | None:
+        """None if an RBAC kind cannot be read, or if the run may change the bindings."""
+        with suppress(RequestError):
+            if self._cluster.snapshot.read_only and self.only_rbac:
+                return RbacRules.of_cluster(self._cluster)
+        return None
+
+    @cached_property
+    def _denies_unknown_user(self) -> bool:
+        body = self._unknown_user.review("get", resource="secrets", namespace="default")
+        return not any(self._cluster.client.request("POST", REVIEWS, body=body)["status"].values())
+
+    def _listed(self, persona: Persona, namespace: str) -> Rules:
+        """A login that may not impersonate reads Roles and bindings instead; its own list shows a webhook."""
+        cluster = self._cluster
+        try:
+            if persona.user != ANONYMOUS:  # the anonymous user may not create a SelfSubjectRulesReview
+                return _rules_review(cluster.client.impersonate(persona.user, persona.groups), namespace)
+        except ApiError as error:
+            if error.status != 403 or "cannot impersonate" not in error.message:
+                raise
+        complete = cluster.snapshot.derived("complete rules", lambda: _rules_review(cluster.client, "default")[1])
+        rules = RbacRules.of_cluster(cluster).of(persona.user, persona.groups, namespace)
+        return rules, complete and self._denies_unknown_user
+
+
+def _rules_review(client: Client, namespace: str) -> Rules:
+    body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "spec": {"namespace": namespace}}
+    status = client.request("POST", RULES, body=body).get("status") or {}
+    rules = [*(status.get("resourceRules") or ()), *(status.get("nonResourceRules") or ())]
+    return rules, not (status.get("incomplete") or status.get("evaluationError"))
+
+
+def _comparable(rules: Iterable[dict[str, Any]]) -> set[Hashable]:
+    return {frozenset((key, *values) for key, values in rule.items() if values) for rule in rules}
