@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 MARKDOWN = "whatif.md"
 _MARKDOWN_ROWS = 400
 """With 100 columns, this fits a comment on GitHub, which can have 65,536 characters."""
+_GROUP = re.compile(r"[a-z0-9.-]+")
 _MANIFESTS = click.Path(path_type=Path, exists=True)
 
 
@@ -72,7 +74,7 @@ def whatif(
     question = WhatIf(lose, drain, change, base, upgrade or "")
     question.validate()
     request = RunRequest(
-        cluster=(_twin_of(snapshot),) if snapshot else cluster,
+        cluster=(_twin_of(snapshot, question),) if snapshot else cluster,
         fleet=fleet,
         impact="observe",
         plugin_options=question.pytest_options,
@@ -88,15 +90,21 @@ def whatif(
     sys.exit(code)
 
 
-def _twin_of(path: Path) -> str:
-    """Returns the value of ``--cluster``. The twin has the name of its source, to which exceptions refer."""
+def _twin_of(path: Path, question: WhatIf) -> str:
+    """Returns the value of ``--cluster``. The twin has the name of its source, to which exceptions refer. A rehearsal
+    only reads it, so it needs controllers only for other checks."""
     from pytest_k8sha.clusters.providers.twin import snapshot_file
     from pytest_k8sha.clusters.spec import NAME
+    from pytest_k8sha.whatif.change import manifests
 
     if "," in str(path):
         raise UsageError("the path of a snapshot cannot contain a comma", value=str(path), remedy="rename it")
     source = snapshot_file.check_header(path)
-    return f"{source if NAME.fullmatch(source) else 'snapshot'}=twin,snapshot={path}"
+    objects = manifests.load(question.change, allow_empty=True) if question.change else []
+    schemas = "+".join(sorted(filter(_GROUP.fullmatch, manifests.schema_groups(map(manifests.Key.of, objects)))))
+    controllers = not all(check.startswith(("AVL-WIF", "AVL-CHG")) for check in question.checks)
+    twin = f"twin,snapshot={path},schemas={schemas or 'none'},controllers={controllers}"
+    return f"{source if NAME.fullmatch(source) else 'snapshot'}={twin}"
 
 
 def _write_markdown(outcome: Outcome, path: Path) -> None:

@@ -19,6 +19,7 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.reports import findings, fix_text
 from pytest_k8sha.reports.model import RehearsedPatch
 from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.suites.availability.rehearsed_losses import LAST_SWEEP
 from pytest_k8sha.suites.twin.allowed_checks import ALLOWED, REHEARSALS
 from pytest_k8sha.whatif.change.patches import PatchRehearsal, Trial, places_pods
 
@@ -70,12 +71,9 @@ def lines(session: Session, record: Path) -> Iterator[dict[str, Any]]:
 
 
 def _runner(session: Session, model: ReportModel, name: str) -> Runner:
-    rehearsal = PatchRehearsal(session.cluster(name), session.folder.journal)
-
-    def run(trials: Sequence[Trial], checks: set[str]) -> Recheck:
-        return rehearsal.run(trials, lambda twin: _recheck(session, model, name, twin, checks))
-
-    return run
+    cluster = session.cluster(name)
+    rehearsal = PatchRehearsal(cluster, session.folder.journal, LAST_SWEEP.get(cluster))
+    return lambda trials, checks: rehearsal.run(trials, lambda twin: _recheck(session, model, name, twin, checks))
 
 
 def select(patched: Sequence[Problem], run: Runner) -> dict[str, RehearsedPatch]:

@@ -20,17 +20,19 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.outcomes import Outcome, Scenario
 
 
-def rehearse(snapshot: ClusterSnapshot, scenarios: Iterable[Scenario], journal: Journal) -> list[Outcome]:
+def rehearse(
+    snapshot: ClusterSnapshot, scenarios: Iterable[Scenario], journal: Journal, used: bare_copy.UsedCopy | None = None
+) -> list[Outcome]:
     """Returns the outcome of each scenario, in their order."""
-    with closing(Sweep(snapshot, journal)) as sweep:
+    with closing(Sweep(snapshot, journal, used)) as sweep:
         return list(map(sweep.run, scenarios))
 
 
 class Sweep:
     """Starts the copy for the first scenario, and keeps it until `close` or an error."""
 
-    def __init__(self, snapshot: ClusterSnapshot, journal: Journal) -> None:
-        self.source, self._journal = Source(snapshot), journal
+    def __init__(self, snapshot: ClusterSnapshot, journal: Journal, used: bare_copy.UsedCopy | None = None) -> None:
+        self.source, self._journal, self._used = Source(snapshot), journal, used
         self.trials = 0
         self._outcomes: dict[Hashable, Outcome] = {}
         self._stack, self._started = ExitStack(), False
@@ -60,7 +62,8 @@ class Sweep:
 
     def _trial(self, scenario: Scenario) -> Outcome:
         if not self._started:
-            self._placement, self._faults = self._stack.enter_context(bare_copy.start(self.source, self._journal))
+            copy = bare_copy.start(self.source, self._journal, self._used)
+            self._placement, self._faults = self._stack.enter_context(copy)
             self._admission, self._started = Admission(self.source, self._placement.client), True
         self._placement.reset()
         state = Rescheduling(self._placement, self._admission)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 import pytest
@@ -16,10 +18,11 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="module")
-def rehearsal(cluster: Cluster, whatif: WhatIf, _copy_binaries: None) -> Rehearsal:
+def rehearsal(cluster: Cluster, whatif: WhatIf, _copy_binaries: None) -> Iterator[Rehearsal]:
     from pytest_k8sha.suites.availability import rehearsed_changes
 
-    return rehearsed_changes.rehearse(cluster, whatif)
+    with ExitStack() as stack:
+        yield rehearsed_changes.rehearse(cluster, whatif, stack)
 
 
 @pytest.fixture

@@ -12,6 +12,8 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif.change.effects import report
 
 if TYPE_CHECKING:
+    from contextlib import ExitStack
+
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.rules.judge import Judge
@@ -21,12 +23,12 @@ if TYPE_CHECKING:
 _check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")
 
 
-def rehearse(cluster: Cluster, whatif: WhatIf) -> Rehearsal:
+def rehearse(cluster: Cluster, whatif: WhatIf, stack: ExitStack | None = None) -> Rehearsal:
     if not whatif.change:
         raise NotEvaluated("no change was specified", remedy="run `k8sha whatif --change DIR`")
     from pytest_k8sha.whatif.change import rehearsal
 
-    return rehearsal.rehearse(cluster, whatif.change, whatif.base, _journal(cluster))
+    return rehearsal.rehearse(cluster, whatif.change, whatif.base, _journal(cluster), stack)
 
 
 def _journal(cluster: Cluster) -> Journal:

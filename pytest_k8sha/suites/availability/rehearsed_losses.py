@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
+from weakref import WeakKeyDictionary
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
@@ -35,6 +36,8 @@ _OF_DRAINS = (
     Cause("blocks-drain", code="eviction-blocked"),
     *(Cause("drain-stops", code=code) for code in _STOPS),
 )
+LAST_SWEEP: WeakKeyDictionary[Cluster, Sweep] = WeakKeyDictionary()
+"""The rehearsal of the patches reuses its outcomes."""
 
 
 class Sweeps:
@@ -51,6 +54,7 @@ class Sweeps:
             raise NotEvaluated("a copy can only be created in a run that has a journal")
         if cluster.name not in self._sweeps:
             self._sweeps[cluster.name] = Sweep(reader.read(cluster.snapshot, cluster.name), cluster.journal)
+            LAST_SWEEP[cluster] = self._sweeps[cluster.name]
         return self._sweeps[cluster.name]
 
     def close(self) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -45,6 +45,12 @@ class Key(NamedTuple):
 
 def index(snapshot: ClusterSnapshot) -> dict[Key, Object]:
     return {Key.of(obj): obj for objects in snapshot.objects.values() for obj in objects}
+
+
+def schema_groups(keys: Iterable[Key]) -> set[str]:
+    """The API groups whose schemas a write of these objects needs."""
+    groups = {key.name.partition(".")[2] if key.kind == "CustomResourceDefinition" else key.group for key in keys}
+    return groups - BUILT_IN_GROUPS
 
 
 def load(path: Path, *, allow_empty: bool = False) -> list[Object]:

@@ -4,29 +4,32 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from contextlib import closing
+from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import chain
 from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
+from pytest_k8sha.clusters.providers.twin.controllers import WORKLOADS
+from pytest_k8sha.clusters.providers.twin.definitions import with_schemas
 from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.whatif import scenarios, sweep
+from pytest_k8sha.whatif.bare_copy import UsedCopy
 from pytest_k8sha.whatif.change import endpoints, rehearsal, resilience, rollouts, settling
 from pytest_k8sha.whatif.change.applying import Applier
 from pytest_k8sha.whatif.change.effects import Effect, harmful
-from pytest_k8sha.whatif.change.manifests import Key
+from pytest_k8sha.whatif.change.manifests import Key, schema_groups
 from pytest_k8sha.whatif.change.pruning import Pruning
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.fix import Change, Fix
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.outcomes import Outcome
+    from pytest_k8sha.whatif.replicas import Source
 
 T = TypeVar("T")
 _UPGRADE = "an upgrade"
@@ -66,17 +69,21 @@ def places_pods(fix: Fix) -> bool:
 
 
 class PatchRehearsal:
-    """Each `run` has a new copy. The cluster itself is only read."""
+    """Each `run` has a new copy. The cluster itself is only read. ``earlier`` has run scenarios on the cluster."""
 
-    def __init__(self, cluster: Cluster, journal: Journal) -> None:
+    def __init__(self, cluster: Cluster, journal: Journal, earlier: sweep.Sweep | None = None) -> None:
         self._cluster, self._journal, self._source = cluster, journal, rehearsal.source_of(cluster)
+        for resource in WORKLOADS.keys() & self._source.objects.keys():  # to track managers slows every rollout
+            self._source.objects[resource] = [
+                {**obj, "metadata": {**obj["metadata"], "managedFields": None}} for obj in self._source[resource]
+            ]
+        self._earlier = earlier
         self._before: list[Outcome] = []
 
     def run(self, trials: Sequence[Trial], inspect: Callable[[Cluster], T]) -> T:
         """Applies the patches in their order, and completes the trials. Returns ``inspect`` of the patched copy."""
-        groups = {Key.of_change(change).group for trial in trials for change in trial.fix.changes}
-        crds = [crd if crd["spec"]["group"] in groups else _without_schema(crd) for crd in self._source[DEFINITIONS]]
-        source = replace(self._source, objects={**self._source.objects, **({DEFINITIONS: crds} if crds else {})})
+        keys = (Key.of_change(change) for trial in trials for change in trial.fix.changes)
+        source = with_schemas(self._source, schema_groups(keys))
         with rehearsal.copy_of(self._cluster, source, self._journal) as twin:
             before, applier = rehearsal.read_state(twin, source), Applier(twin.client, source, {}, (), ())
             result = Rehearsal(before, before, Pruning("", [], []), changed=applier.changed)
@@ -89,21 +96,28 @@ class PatchRehearsal:
                         break
             rehearsal.settle(twin, source, result, workloads)
             inspection = inspect(twin)
-        effects = [*rollouts.effects(result), *endpoints.effects(result)]
-        if any(key.group in {"apps", "policy"} or key.kind in _ADMISSION_KINDS for key in result.changed):
-            effects += self._losses_and_drains(result, trials)
+            effects = [*rollouts.effects(result), *endpoints.effects(result)]
+            if any(key.group in {"apps", "policy"} or key.kind in _ADMISSION_KINDS for key in result.changed):
+                effects += self._losses_and_drains(result, trials, UsedCopy(twin.state, result.after.snapshot))
         for effect in effects:
             if effect.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
                 _attribute(effect, trials, result.after)
         return inspection
 
-    def _losses_and_drains(self, result: Rehearsal, trials: Sequence[Trial]) -> list[Effect]:
+    def _losses_and_drains(self, result: Rehearsal, trials: Sequence[Trial], copy: UsedCopy) -> list[Effect]:
         snapshot = result.before.snapshot
         zones = scenarios.zones(snapshot)
         selected = [*(zones if zones[1:] else ()), *scenarios.nodes(snapshot), scenarios.upgrade(snapshot)]
-        self._before = self._before or sweep.rehearse(snapshot, selected, self._journal)
-        after = sweep.rehearse(result.after.snapshot, selected, self._journal)
+        after = sweep.rehearse(result.after.snapshot, selected, self._journal, copy)
+        if self._earlier and _pods(self._earlier.source) == _pods(result.before.source):
+            with closing(self._earlier) as earlier:
+                self._before = list(map(earlier.run, selected))
+        self._before = self._before or sweep.rehearse(snapshot, selected, self._journal, copy)
         return compare(result, self._before, after, trials)
+
+
+def _pods(source: Source) -> set[tuple[str, str, str, bool]]:
+    return {(r.pod["metadata"]["uid"], r.workload, r.node, r.ready) for r in source.replicas}
 
 
 def compare(result: Rehearsal, before: list[Outcome], after: list[Outcome], trials: Sequence[Trial]) -> list[Effect]:
@@ -180,9 +194,3 @@ def _nodes(state: State, workloads: Iterable[str]) -> set[str]:
     """The nodes on which any of the workloads may run."""
     replicas = (replica for workload in workloads for replica in state.replicas.get(workload, ()))
     return {node for replica in replicas for node in state.source.matching(*state.source.constraints(replica))}
-
-
-def _without_schema(crd: Object) -> Object:
-    """Large schemas take most of the time in which a copy starts."""
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    return {**crd, "spec": {**crd["spec"], "versions": [{**v, "schema": schema} for v in crd["spec"]["versions"]]}}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.objects import group_of, is_being_deleted, value_at
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.clusters.providers.twin import policies, provider, reader
+from pytest_k8sha.clusters.providers.twin import definitions, policies, provider, reader
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.whatif.admission import Admission
+from pytest_k8sha.whatif.bare_copy import UsedCopy
 from pytest_k8sha.whatif.change import manifests, merging, pruning, settling
 from pytest_k8sha.whatif.change.applying import DATA, Applier, redacted, with_valid_data, without_delay
 from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
@@ -29,7 +30,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
 
 
-def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal) -> Rehearsal:
+def rehearse(
+    cluster: Cluster, change: Path, base: Path | None, journal: Journal, stack: ExitStack | None = None
+) -> Rehearsal:
+    """With ``stack``, the copy runs until that closes."""
     rendered = manifests.load(change, allow_empty=bool(base))
     earlier = manifests.load(base, allow_empty=bool(rendered)) if base else []
     source = source_of(cluster)
@@ -44,7 +48,10 @@ def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal
     plan = pruning.plan(live, desired, previous if base else None)
     objects = {key: obj for key, obj in (live | desired).items() if key not in plan.deleted}
     groups = {key.name.partition(".")[2] for key in (*live, *desired) if key.kind == "CustomResourceDefinition"}
-    with copy_of(cluster, source, journal) as twin:
+    written = (key for key, obj in desired.items() if key not in live or obj != previous.get(key))
+    source = definitions.with_schemas(source, manifests.schema_groups(written))
+    with ExitStack() as inner:
+        twin = (stack or inner).enter_context(copy_of(cluster, source, journal))
         before = read_state(twin, source)
         applier = Applier(twin.client, source, originals, groups, set(_autoscaled(objects)))
         result = Rehearsal(
@@ -60,6 +67,7 @@ def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal
         differences = provider.about(twin.state).differences
         result.applied += [skipped("the copy", f"it differs from the cluster: {text}") for text in differences]
         settle(twin, source, result, workloads, _prune(applier, result))
+    result.copy = UsedCopy(twin.state, result.after.snapshot) if stack else None
     return result
 
 

@@ -28,7 +28,8 @@ def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Effect]:
     if rehearsal.after is rehearsal.before:
         return
     trials = [*zones, scenarios.upgrade(rehearsal.before.snapshot)]
-    before, after = (sweep.rehearse(state.snapshot, trials, journal) for state in (rehearsal.before, rehearsal.after))
+    states = rehearsal.after, rehearsal.before
+    after, before = (sweep.rehearse(state.snapshot, trials, journal, rehearsal.copy) for state in states)
     yield from _zones(rehearsal, before[:-1], after[:-1])
     yield from new_blockers(before[-1], after[-1])
 

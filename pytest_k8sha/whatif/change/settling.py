@@ -109,7 +109,7 @@ def wait(client: Client, before: Mapping[Key, Object]) -> dict[Key, str]:
         if quiet.passed or deadline.passed:
             raise Inconclusive(f"the copy did not settle after the change: {busy or 'a pod'} is still in progress")
         report_wait("the copy settles after the change", deadline)
-        clock.pause(0.5)
+        clock.pause(min(max(0.5, deadline.spent / 4), quiet.left, 2.0))  # each attempt lists all workloads
 
 
 def _uid(obj: Object) -> str:

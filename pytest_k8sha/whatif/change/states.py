@@ -19,6 +19,7 @@ from pytest_k8sha.whatif.replicas import Replica, Source
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.tenancy.network.rules import Rules
+    from pytest_k8sha.whatif.bare_copy import UsedCopy
     from pytest_k8sha.whatif.change.effects import Effect
     from pytest_k8sha.whatif.change.pruning import Pruning
 
@@ -74,6 +75,8 @@ class Rehearsal:
     stuck: dict[Key, str] = field(default_factory=dict)
     preempted: set[str] = field(default_factory=set)
     """The uids of pods."""
+    copy: UsedCopy | None = None
+    """The changed copy, if it still runs."""
 
     def require(self, *resources: str) -> None:
         if unread := [resource for resource in resources if resource in self.before.snapshot.unread]:

@@ -71,5 +71,5 @@ items:
     - name: v1
       served: true
       storage: true
-      schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+      schema: {openAPIV3Schema: {type: object, properties: {spec: {type: object, properties: {engine: {type: string}}}}}}
 - {apiVersion: example.com/v1, kind: Queue, metadata: {name: jobs, namespace: logs}, spec: {engine: classic}}

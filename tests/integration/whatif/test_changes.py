@@ -8,6 +8,8 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from pytest_k8sha.rules import mutants
@@ -72,13 +74,13 @@ def deployed(source):
     return objects
 
 
-def rehearse(source, folder, provider="context", arguments=(), **options):
+def rehearse(source, folder, provider="context", arguments=(), env=(), **options):
     """The results by check id. Each option is a list of manifests."""
-    command = ["whatif", "--cluster", f"x={provider}:lab", "--out", folder / "out", *arguments]
+    command = ["whatif", *(["--cluster", f"x={provider}:lab"] if provider else []), "--out", folder / "out", *arguments]
     for name, objects in options.items():
         (folder / f"{name}.yaml").write_text(yaml.safe_dump_all(objects))
         command += [f"--{name}", folder / f"{name}.yaml"]
-    done = source.home.run(*command, KUBECONFIG=str(source.kubeconfig))
+    done = source.home.run(*command, KUBECONFIG=str(source.kubeconfig), **dict(env))
     texts = [done.stdout, done.stderr, *(path.read_text() for path in (folder / "out").rglob("*") if path.is_file())]
     assert not any("canary-in-" in text for text in texts)
     (folder / "terminal.txt").write_text(done.stdout + done.stderr)
@@ -129,6 +131,25 @@ def test_a_base_limits_pruning_and_harmless_rollouts_pass(source, deployed, tmp_
     assert findings(results["AVL-CHG-003"]) == {"Namespace legacy", "Deployment legacy/old"}
     assert [str(results[f"AVL-CHG-00{number}"].verdict) for number in (2, 4, 5)] == ["passed"] * 3
     assert findings(results["AVL-CHG-006"]) == {"StatefulSet shop/db"}, "its new volume is in one zone"
+
+
+def test_a_change_needs_one_control_plane_and_a_snapshot_gives_the_same_results(source, deployed, tmp_path):
+    """The API server still validates a changed custom resource, although other schemas are left out."""
+    log, etcd = tmp_path / "starts", Finder(Settings.from_environment(), DEFAULT_KUBERNETES).look("etcd").path
+    (tmp_path / "etcd").write_text(f'#!/bin/sh\n[ "$1" = --version ] || echo >> {log}\nexec {etcd} "$@"\n')
+    (tmp_path / "etcd").chmod(0o755)
+    change = patched(
+        deployed,
+        {"kind": "StatefulSet", "patch": {"spec": {"replicas": 1}}},
+        {"kind": "Queue", "patch": {"spec": {"engine": 1}}},
+    )
+    live = rehearse(source, tmp_path, env={"K8SHA_BIN_DIR": str(tmp_path)}, change=change, base=deployed)
+    assert log.read_text().count("\n") == 1
+    file = tmp_path / "x.jsonl"
+    source.home.run("snapshot", "--cluster", "x=context:lab", file, KUBECONFIG=str(source.kubeconfig))
+    for results in (live, rehearse(source, tmp_path, None, [f"--snapshot={file}"], change=change, base=deployed)):
+        assert findings(results["AVL-CHG-001"]) == {"Queue logs/jobs"}
+        assert findings(results["AVL-CHG-006"]) == {"StatefulSet shop/db"}
 
 
 def test_a_forced_object_is_recreated_and_fails_only_if_that_loses_pods_or_data(source, deployed, tmp_path):

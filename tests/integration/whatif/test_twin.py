@@ -27,6 +27,8 @@ from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, StartFailed
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.whatif import scenarios, sweep
+from pytest_k8sha.whatif.bare_copy import UsedCopy
 from tests.integration.commands import COMMAND_TIMEOUT, Home
 
 wait = partial(eventually, timeout=180)
@@ -249,6 +251,37 @@ def test_an_object_that_the_server_cannot_decode_is_an_error(file, journal):
     snapshot["pods"][0]["spec"]["priority"] = "high"
     with pytest.raises(StartFailed, match="priority"), provider.temporary_twin(snapshot, journal):
         pass
+
+
+def starts(state):
+    return LocalProvider().logs(state)[f"{APISERVER}-0"].read_text().count("Serving securely")
+
+
+def test_scenarios_take_over_a_twin_whose_api_server_starts_again_only_if_admission_differs(file, journal):
+    with provider.temporary_twin(snapshot_file.load(file), journal) as state:
+        snapshot = reader.read(opened(state).snapshot, "prod")
+        used, selected = UsedCopy(state, snapshot), [*scenarios.nodes(snapshot), scenarios.upgrade(snapshot)]
+        reused = [sweep.rehearse(snapshot, selected, journal, used) for _ in range(2)]
+        assert starts(state) == 1
+        limits = {"limits": [{"type": "Container", "defaultRequest": {"cpu": "100"}}]}
+        metadata = {"name": "large", "namespace": "shop", "uid": "large"}
+        limit_range = {"apiVersion": "v1", "kind": "LimitRange", "metadata": metadata, "spec": limits}
+        limited = replace(snapshot, objects={**snapshot.objects, "limitranges": [limit_range]})
+        (upgrade,) = sweep.rehearse(limited, selected[-1:], journal, used)
+        assert starts(state) == 2
+    assert upgrade.effects["Deployment shop/web"].cause.code == "insufficient-capacity"
+    assert reused == [sweep.rehearse(snapshot, selected, journal)] * 2
+
+
+def test_a_resource_that_the_copy_does_not_serve_is_unread(file, journal):
+    snapshot = snapshot_file.load(file)
+    unserved = {"gadgets.apps": ("apps/v1", "Gadget"), "cronjobs.batch": ("batch/v1beta1", "CronJob")}
+    for resource, (version, kind) in unserved.items():
+        metadata = {"name": "old", "namespace": "shop"}
+        snapshot.objects[resource] = [{"apiVersion": version, "kind": kind, "metadata": metadata}]
+    with provider.temporary_twin(snapshot, journal) as state:
+        assert provider.about(state).unread.keys() - snapshot.unread.keys() == unserved.keys()
+        assert provider.about(state).differences == []
 
 
 def test_a_pytest_test_gets_the_twin_of_a_file_as_its_cluster(file, tmp_path):

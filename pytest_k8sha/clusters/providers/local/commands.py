@@ -23,6 +23,8 @@ ETCDCTL, ETCDUTL = "etcdctl", "etcdutl"
 """Not started with a cluster; looked up when a snapshot is taken or restored."""
 KUBECTL = "kubectl"
 PROGRAMS = (ETCD, APISERVER, CONTROLLER_MANAGER, SCHEDULER, KWOK)
+ETCD_SOCKET = "etcd:1"
+"""A socket in the private working folder of the programs. Requests cost much more CPU on etcd's TLS port."""
 SERVICE_RANGE = "10.96.0.0/16"
 HEARTBEAT_LABEL = "k8sha.dev/heartbeat"
 """On a node: ``on`` while kwok renews its lease, ``off`` while it is to look dead."""
@@ -76,7 +78,8 @@ class _Writer:
         self._pki = layout.pki
 
     def _command(self, component: str, member: int, flags: Mapping[str, object], **fields: Any) -> Command:
-        arguments = [f"--{key}={_text(value)}" for key, value in flags.items() if value is not None]
+        texts = {key: str(value).lower() if isinstance(value, bool) else value for key, value in flags.items()}
+        arguments = [f"--{key}={text}" for key, text in texts.items() if text is not None]
         log = str(self._layout.log(f"{component}-{member}"))
         return Command(component, member, [str(self._programs[component]), *arguments], log, **fields)
 
@@ -116,6 +119,8 @@ class _Writer:
         }
         if not self._options.durable:
             flags["unsafe-no-fsync"] = True
+        if f"etcd-servers=unix://{ETCD_SOCKET}" in self._options.apiserver_args:
+            flags["listen-client-urls"] = f"{client},unix://{ETCD_SOCKET}"
         env = {"HTTPS_PROXY": f"http://127.0.0.1:{member.peer_proxy}"} if member.peer_proxy else {}
         return self._command(ETCD, member.index, {**flags, **_further(self._options.etcd_args)}, env=env)
 
@@ -287,7 +292,3 @@ class _Writer:
 def _further(flags: tuple[str, ...]) -> dict[str, object]:
     pairs = (flag.partition("=") for flag in flags)
     return {key: value if sign else True for key, sign, value in pairs}
-
-
-def _text(value: object) -> str:
-    return str(value).lower() if isinstance(value, bool) else str(value)

@@ -120,7 +120,8 @@ def fetch(release: Release, target: Path, progress: Progress) -> None:
         timeout=_RETRY_FOR,
         interval=_RETRY_AFTER,
     )
-    actual = _digest(part)
+    with part.open("rb") as file:
+        actual = hashlib.file_digest(file, "sha256").hexdigest()
     if actual != published:
         part.unlink()
         problem = f"{release.url} has the SHA-256 {actual}, and {published} was published; it was removed"
@@ -232,11 +233,6 @@ def _check_room(path: Path, size: int) -> None:
     if free < size + _SPARE:
         problem = f"{path.parent} has {free >> 20} MiB free, and {path.name} needs {(size + _SPARE) >> 20}"
         raise EnvironmentFailure(problem, remedy="free up disk space, or set K8SHA_CACHE to another folder")
-
-
-def _digest(path: Path) -> str:
-    with path.open("rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def _unpack(archive: Path, member: str) -> None:

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.layout import Layout
     from pytest_k8sha.clusters.providers.local.nodes import Nodes
 
+_HEAL = 90.0
+
 
 class LocalFaults:
     """The faults of a local cluster (see `pytest_k8sha.clusters.providers.base.Faults`)."""
@@ -22,6 +24,7 @@ class LocalFaults:
     def __init__(self, control: Control, nodes: Nodes, plan: Layout) -> None:
         self._control, self._nodes, self._layout = control, nodes, plan
         self._hosts = tuple(plan.hostname(member) for member in plan.members)
+        self._advertised = tuple(member.advertised for member in plan.members)
 
     def cut(self, component: str, member: int = 0) -> None:
         self._order("cut", component, member)
@@ -39,8 +42,7 @@ class LocalFaults:
 
         if component not in certs.SERVING or member not in range(len(self._hosts)):
             raise UsageError("no such serving certificate", value=f"{component}-{member}", allowed=certs.SERVING)
-        advertised = tuple(host.advertised for host in self._layout.members)
-        certs.certify(self._layout.pki, component, member, advertised, timedelta(seconds=seconds))
+        certs.certify(self._layout.pki, component, member, self._advertised, timedelta(seconds=seconds))
 
     def fill(self, component: str, member: int = 0) -> None:
         from pytest_k8sha.clusters.kube import etcd_space
@@ -90,8 +92,7 @@ class LocalFaults:
     def kill(self, component: str, member: int = 0) -> tuple[float, float] | None:
         for program in self._order("kill", component, member)["programs"]:
             if (program["component"], program["member"]) == (component, member) and program["killed"]:
-                before, after = program["killed"]
-                return before, after
+                return program["killed"][0], program["killed"][1]
         return None
 
     def start(self, component: str, member: int = 0) -> None:
@@ -118,14 +119,14 @@ class LocalFaults:
         return ""
 
     def heal(self) -> None:
-        storage.undo(self._control.place / "data", self._control)
+        from pytest_k8sha.clusters.kube import etcd_space
         from pytest_k8sha.clusters.providers.local import certs
 
-        advertised = tuple(host.advertised for host in self._layout.members)
+        storage.undo(self._control.place / "data", self._control)
         for component in certs.SERVING:
             for member in range(len(self._hosts)):
                 if certs.is_short(self._layout.pki, component, member):
-                    certs.certify(self._layout.pki, component, member, advertised)
+                    certs.certify(self._layout.pki, component, member, self._advertised)
         self._control.order("heal")
         wait.eventually(
             lambda: self._control.order("status"),
@@ -135,8 +136,6 @@ class LocalFaults:
             describe=lambda status: f"{len(status['serving'])} of {status['served']}",
         )
         self._nodes.await_server(_HEAL)  # the supervisor does not probe an only member, and etcd is back with it
-        from pytest_k8sha.clusters.kube import etcd_space
-
         etcd = self._etcd(commands.ETCD)
         if etcd_space.nospace_alarms(etcd):
             etcd_space.compact_and_defragment(etcd)
@@ -153,6 +152,3 @@ class LocalFaults:
         if component not in commands.PROGRAMS:
             raise UsageError("unknown component", value=component, allowed=commands.PROGRAMS)
         return self._control.order(op, component=component, member=member, **fields)
-
-
-_HEAL = 90.0

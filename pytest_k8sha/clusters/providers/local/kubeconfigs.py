@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import base64
 import json
-import os
 from pathlib import Path
 
 from pytest_k8sha.clusters.kube.kubeconfig import single_context
+from pytest_k8sha.core import files
 
 CLIENTS: dict[str, tuple[str, tuple[str, ...]]] = {
     "admin": ("kubernetes-admin", ("system:masters",)),
@@ -26,9 +26,7 @@ def write(path: Path, *, name: str, server: str, pki: Path, client: str) -> None
     """
     cluster = {"server": server, "certificate-authority-data": _data(pki / "ca.crt")}
     user = {"client-certificate-data": _data(pki / f"{client}.crt"), "client-key-data": _data(pki / f"{client}.key")}
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(fd, "w") as file:
-        json.dump(single_context(name, cluster, user, f"{name}-{client}"), file, indent=1)
+    files.write(path, json.dumps(single_context(name, cluster, user, f"{name}-{client}"), indent=1))
 
 
 def _data(path: Path) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -134,6 +135,14 @@ def folders_that_go(folder: Path) -> list[Path]:
 
 def files_that_go(folder: Path) -> list[Path]:
     return [folder / "kubeconfig", plan_file(folder), socket_file(folder)]
+
+
+def clean(folder: Path) -> None:
+    """Removes what holds keys or data."""
+    for inner in folders_that_go(folder):
+        shutil.rmtree(inner, ignore_errors=True)
+    for file in files_that_go(folder):
+        file.unlink(missing_ok=True)
 
 
 def supervisor_log(folder: Path) -> Path:

@@ -80,8 +80,6 @@ class Links:
         for task in list(self._tasks):
             task.cancel()
 
-    # --- orders ------------------------------------------------------------------------------------------------------
-
     def cut(self, component: str, member: int) -> None:
         """Blocks the traffic between a member's etcd and its peers, or between its API server and its etcd."""
         for direction in self._of(component, member):
@@ -121,8 +119,6 @@ class Links:
             return list(self._stores[member])
         problem = "the traffic of this component cannot be cut or delayed"
         raise UsageError(problem, value=component, allowed=[STORE, SERVER])
-
-    # --- connections -------------------------------------------------------------------------------------------------
 
     def _accept(self, serve: Callable[..., Any]) -> Callable[..., Any]:
         def accepted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -66,14 +66,10 @@ class Nodes:
     def resume_all(self) -> None:
         """Every node that was silenced reports again."""
 
-        def silenced() -> list[str]:
-            nodes = self._client.get("/api/v1/nodes", labelSelector=f"{HEARTBEAT_LABEL}=off")["items"]
-            return [node["metadata"]["name"] for node in nodes]
-
         def resume() -> bool:
-            for name in silenced():
+            for node in self._client.get("/api/v1/nodes", labelSelector=f"{HEARTBEAT_LABEL}=off")["items"]:
                 with ApiError.suppress(404):  # it was deleted meanwhile
-                    self.heartbeat(name, on=True)
+                    self.heartbeat(node["metadata"]["name"], on=True)
             return True
 
         wait.eventually(resume, what="the nodes' heartbeats resume", timeout=_HEAL_TIMEOUT)

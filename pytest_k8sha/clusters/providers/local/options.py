@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, field_validator, model_validator
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, field_validator, model_validator
 
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
@@ -22,6 +22,9 @@ def _split_list(value: Any) -> Any:
 
 
 Words = Annotated[tuple[str, ...], BeforeValidator(_split_list)]
+_Plugins = Annotated[Words, AfterValidator(lambda names: _all_match(names, _PLUGIN, "a name such as PodSecurity"))]
+_Gates = Annotated[Words, AfterValidator(lambda gates: _all_match(gates, _GATE, "Name=true or Name=false"))]
+_Flags = Annotated[Words, AfterValidator(lambda args: _all_match(args, _FLAG, "flag=value", prefix="--"))]
 
 
 def _dashes(name: str) -> str:
@@ -43,15 +46,15 @@ class LocalOptions(BaseModel):
     memory: str = Field("16Gi", description="memory capacity of a node")
     pods: int = Field(110, ge=1, le=1000, description="maximum number of pods per node")
     port: int = Field(0, ge=0, le=65535, description="the port of the stable address; 0 means any free one")
-    admission_on: Words = Field((), description="admission plugins on top of those that kubeadm enables")
-    admission_off: Words = Field((), description="admission plugins to disable")
-    authorization: Words = Field(("Node", "RBAC"), description="authorisation modes, in order")
+    admission_on: _Plugins = Field((), description="admission plugins on top of those that kubeadm enables")
+    admission_off: _Plugins = Field((), description="admission plugins to disable")
+    authorization: _Plugins = Field(("Node", "RBAC"), description="authorisation modes, in order")
     anonymous_auth: bool = Field(True, description="whether requests without credentials are accepted as anonymous")  # noqa: FBT003
-    feature_gates: Words = Field((), description="feature gates of every Kubernetes program, as Name=true")
-    apiserver_args: Words = Field((), description="extra flags for kube-apiserver, without the leading dashes")
-    controller_manager_args: Words = Field((), description="extra flags for kube-controller-manager")
-    scheduler_args: Words = Field((), description="extra flags for kube-scheduler")
-    etcd_args: Words = Field((), description="extra flags for etcd, such as quota-backend-bytes=16777216")
+    feature_gates: _Gates = Field((), description="feature gates of every Kubernetes program, as Name=true")
+    apiserver_args: _Flags = Field((), description="extra flags for kube-apiserver, without the leading dashes")
+    controller_manager_args: _Flags = Field((), description="extra flags for kube-controller-manager")
+    scheduler_args: _Flags = Field((), description="extra flags for kube-scheduler")
+    etcd_args: _Flags = Field((), description="extra flags for etcd, such as quota-backend-bytes=16777216")
     links: bool = Field(
         False,  # noqa: FBT003
         description="route traffic between members through proxies that can drop or delay it",
@@ -93,21 +96,6 @@ class LocalOptions(BaseModel):
             raise ValueError(f"{value!r} is not a valid quantity; write it as 8, 500m or 16Gi")
         return value
 
-    @field_validator("admission_on", "admission_off", "authorization")
-    @classmethod
-    def _are_plugins(cls, value: tuple[str, ...]) -> tuple[str, ...]:
-        return _all_match(value, _PLUGIN, "a name such as PodSecurity")
-
-    @field_validator("feature_gates")
-    @classmethod
-    def _are_gates(cls, value: tuple[str, ...]) -> tuple[str, ...]:
-        return _all_match(value, _GATE, "Name=true or Name=false")
-
-    @field_validator("apiserver_args", "controller_manager_args", "scheduler_args", "etcd_args")
-    @classmethod
-    def _are_flags(cls, value: tuple[str, ...]) -> tuple[str, ...]:
-        return _all_match(tuple(flag.removeprefix("--") for flag in value), _FLAG, "flag=value")
-
     @model_validator(mode="after")
     def _on_or_off(self) -> LocalOptions:
         conflicting = set(self.admission_on) & set(self.admission_off)
@@ -116,7 +104,8 @@ class LocalOptions(BaseModel):
         return self
 
 
-def _all_match(texts: tuple[str, ...], pattern: re.Pattern[str], like: str) -> tuple[str, ...]:
+def _all_match(texts: tuple[str, ...], pattern: re.Pattern[str], like: str, prefix: str = "") -> tuple[str, ...]:
+    texts = tuple(text.removeprefix(prefix) for text in texts)
     invalid = [text for text in texts if not pattern.match(text)]
     if invalid:
         raise ValueError(f"{', '.join(map(repr, invalid))}: write {like}")

@@ -84,10 +84,7 @@ def _candidates(folder: Path) -> list[int]:
     first = FIRST + BLOCK * (zlib.crc32(str(folder.resolve()).encode()) % max(1, (LAST - FIRST + 1) // BLOCK))
     block = range(first, first + BLOCK)
     ports = range(FIRST, LAST + 1)
-    near, far = [port for port in ports if port in block], [port for port in ports if port not in block]
-    random.shuffle(near)
-    random.shuffle(far)
-    return near + far
+    return sorted(random.sample(ports, len(ports)), key=lambda port: port not in block)
 
 
 def _take(hold: Hold, port: int) -> bool:

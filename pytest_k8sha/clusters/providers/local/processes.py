@@ -50,7 +50,7 @@ class Child:
         self.program = processes.start(
             self.argv,
             log=Path(self.log),
-            env={**base, **self.env},
+            env={**base, "GOGC": "250", **self.env},  # their heaps are small, so Go would collect very often
             cwd=Path(self.log).parent,
             die_with_parent=True,
             detached=True,

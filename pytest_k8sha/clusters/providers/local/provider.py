@@ -52,18 +52,23 @@ class LocalProvider:
     options: type[BaseModel] = LocalOptions
     takes_argument = False
 
-    def __init__(self, settings: Settings | None = None, progress: Progress = lambda _: None) -> None:
-        self._settings, self._progress = settings or Settings.from_environment(), progress
+    def __init__(
+        self, settings: Settings | None = None, progress: Progress = lambda _: None, *, etcd_only: bool = False
+    ) -> None:
+        """With ``etcd_only``, `create` starts only etcd, so that the caller can fill it before it starts the rest."""
+        self._settings, self._progress, self._etcd_only = settings or Settings.from_environment(), progress, etcd_only
 
     def create(self, request: Request) -> ClusterState:
         """Makes the cluster; returns when its API is ready, pods can be made and the nodes are Ready.
 
         Raises `StartFailed` with the tails of the logs, and other `EnvironmentFailure`; nothing is left running then.
         """
+        from pytest_k8sha.clusters.providers.local.programs import Finder
+
         options = request.options
         assert isinstance(options, LocalOptions)  # noqa: S101 - the registry parses with this class
         _check_space(request.place)
-        programs = self._programs(request, options)
+        programs = Finder(self._settings, options.version, bool(options.kubernetes), request.progress).all()
         # Not sooner: where the programs are built first, that takes longer than any start.
         deadline = clock.Deadline(options.start_timeout)
         for attempt in range(1, _TRIES + 1):
@@ -96,7 +101,7 @@ class LocalProvider:
             if started is not None:
                 _end(request.place, started.id)
             hold.release()
-            _clean(request.place)
+            layout.clean(request.place)
             if isinstance(error, (StartFailed, WaitTimeout, SupervisorGone)):
                 problem = f"the cluster {request.name} did not start: {error}"
                 raise StartFailed(problem, logs=logs, remedy=_remedy(logs)) from error
@@ -135,7 +140,7 @@ class LocalProvider:
             _end(folder, supervisor)
         for stray in processes.processes_by_path(folder, programs=commands.PROGRAMS):
             stray.end(_STRAY_GRACE)  # its supervisor was killed, and this system does not end it then
-        _clean(folder)
+        layout.clean(folder)  # a supervisor that was killed could not
         ports.sweep(self._settings.state / "ports")
         for file in folder.glob("cluster.*"):
             file.unlink(missing_ok=True)
@@ -231,14 +236,6 @@ class LocalProvider:
         members, links = int(state.options["members"]), bool(state.options.get("links"))
         return Layout.of(state.name, Path(state.place), members, state.details["ports"], links=links)
 
-    # --- the steps of create -------------------------------------------------------------------------------------
-
-    def _programs(self, request: Request, options: LocalOptions) -> dict[str, InstalledProgram]:
-        from pytest_k8sha.clusters.providers.local.programs import Finder
-
-        finder = Finder(self._settings, options.version, exact=bool(options.kubernetes), progress=request.progress)
-        return finder.all()
-
     def _write(
         self, request: Request, options: LocalOptions, programs: Mapping[str, InstalledProgram], hold: ports.Hold
     ) -> Layout:
@@ -264,6 +261,7 @@ class LocalProvider:
             "ports": hold.files,
             "ports_folder": str(hold.folder),
             "start_timeout": options.start_timeout,
+            "etcd_only": self._etcd_only,
         }
         layout.plan_file(request.place).write_text(json.dumps(content, indent=1))
         return plan
@@ -302,10 +300,14 @@ class LocalProvider:
         def answers() -> bool:
             if not supervisor.alive:
                 raise StartFailed("its supervisor has ended")
-            return bool(control.order("status"))
+            if failure := control.order("status")["failure"]:
+                raise StartFailed(failure)
+            return not self._etcd_only or etcd.healthy(0)
 
-        wait.eventually(answers, what="the supervisor answers", timeout=_UP_TIMEOUT, interval=0.02)
         etcd = Etcd(plan.etcd_access, Impact.DISRUPT)
+        wait.eventually(answers, what="the supervisor answers", timeout=_UP_TIMEOUT, interval=0.02)
+        if self._etcd_only:
+            return {}
         seed = Seed(self._settings.cache / "seeds", programs[commands.APISERVER].path)
         seeded = not Seed.fits(options) or seed.sow(etcd, lambda: not control.order("status")["failure"])
         nodes = self._nodes(plan.place)  # imports the client, which is slow, while the cluster starts
@@ -315,18 +317,16 @@ class LocalProvider:
             raise StartFailed(status["failure"])
         timings = {"api": round(deadline.spent, 3)}
         nodes.create(options, programs[commands.APISERVER].version)
-        self._until(deadline, nodes.has_service_account, "the default ServiceAccount exists")
-        timings["service_account"] = round(deadline.spent, 3)
-        self._until(deadline, lambda: len(nodes.ready()) == options.nodes, f"{options.nodes} nodes are Ready")
-        timings["nodes"] = round(deadline.spent, 3)
+        for name, probe, condition in (
+            ("service_account", nodes.has_service_account, "the default ServiceAccount exists"),
+            ("nodes", lambda: len(nodes.ready()) == options.nodes, f"{options.nodes} nodes are Ready"),
+        ):
+            wait.eventually(probe, what=condition, timeout=max(deadline.left, 1.0), interval=0.01)
+            timings[name] = round(deadline.spent, 3)
         control.order("heal")  # the controllers that only stand by are not waited for
         if not seeded:
             seed.keep(etcd)
         return timings
-
-    @staticmethod
-    def _until(deadline: clock.Deadline, probe: Any, condition: str) -> None:
-        wait.eventually(probe, what=condition, timeout=max(deadline.left, 1.0), interval=0.01)
 
     @staticmethod
     def _nodes(folder: Path) -> Nodes:
@@ -368,14 +368,6 @@ def _end(folder: Path, supervisor: processes.ProcessId) -> None:
     supervisor.collect()
 
 
-def _clean(cluster_folder: Path) -> None:
-    """Removes what holds keys or data; a supervisor that was killed could not."""
-    for folder in layout.folders_that_go(cluster_folder):
-        shutil.rmtree(folder, ignore_errors=True)
-    for file in layout.files_that_go(cluster_folder):
-        file.unlink(missing_ok=True)
-
-
 def _check_space(folder: Path) -> None:
     free = shutil.disk_usage(folder).free
     if free < _FREE_BYTES:
@@ -399,9 +391,8 @@ def _port_was_taken(logs: Iterable[str]) -> bool:
 
 
 def _remedy(logs: Mapping[Path, str]) -> str:
-    text = "\n".join(logs.values())
-    if _port_was_taken([text]):
+    if _port_was_taken(logs.values()):
         return "another process took a reserved port: try again"
-    if "no space left on device" in text:
+    if any("no space left on device" in text for text in logs.values()):
         return "free up disk space"
     return "read the logs below; `k8sha doctor` checks the programs"

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 _OTHERS = (commands.KWOK, commands.SCHEDULER, commands.CONTROLLER_MANAGER, commands.APISERVER)
 """Everything but etcd, in the order of the stop: an API server that outlives its etcd would not end by itself."""
+_MARK = "exchange"
 
 
 class LocalStorage:
@@ -62,7 +63,7 @@ class LocalStorage:
         folder, control = self._plan.data, self._control
         before = folder / "before"
         before.mkdir(mode=0o700)
-        _mark(folder).touch()
+        (folder / _MARK).touch()
         _sync(folder)
         try:
             _stop(control)
@@ -78,7 +79,7 @@ class LocalStorage:
             undo(folder, control)
             control.order("heal")
             raise
-        _mark(folder).unlink()  # from here on the new data count
+        (folder / _MARK).unlink()  # from here on the new data count
         control.order("heal")
         shutil.rmtree(before)
 
@@ -86,18 +87,14 @@ class LocalStorage:
 def undo(folder: Path, control: Control) -> None:
     """Rolls back an unfinished data exchange, if there is one, and leaves the control plane stopped. ``folder`` is the
     data folder."""
-    if _mark(folder).exists():
+    if (folder / _MARK).exists():
         _stop(control)
         for old in sorted((folder / "before").glob("etcd-*")):
             data_folder = folder / old.name
             shutil.rmtree(data_folder, ignore_errors=True)
             old.rename(data_folder)
-        _mark(folder).unlink()
+        (folder / _MARK).unlink()
     shutil.rmtree(folder / "before", ignore_errors=True)
-
-
-def _mark(folder: Path) -> Path:
-    return folder / "exchange"
 
 
 def _sync(folder: Path) -> None:

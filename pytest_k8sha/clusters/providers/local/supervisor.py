@@ -11,6 +11,7 @@ Linux: elsewhere `k8sha recover` ends them). Commands arrive over a socket in th
     {"op": "stop" | "kill" | "start" | "freeze" | "thaw", "component": …, "member": …}
     {"op": "cut" | "mend", "component": …, "member": …}                  what passes there (see `links`)
     {"op": "delay", "component": …, "member": …, "seconds": …}
+    {"op": "flag", "component": …, "member": …, "name": …, "value": …}   replaces a flag for the next start
     {"op": "heal"}                            every program runs again, and everything passes
     {"op": "keep"}                            a cluster without an owner is made, and stays when its maker ends
     {"op": "down"}                            answered when every program is gone
@@ -24,7 +25,6 @@ import asyncio
 import contextlib
 import json
 import os
-import shutil
 import signal
 import sys
 from pathlib import Path
@@ -58,7 +58,6 @@ class Supervisor:
 
     def __init__(self, folder: Path, plan: dict[str, Any]) -> None:
         self._place, self._plan = folder, plan
-        self._born = clock.now()
         self._hold = Hold(Path(plan["ports_folder"]), {int(port): fd for port, fd in plan["ports"].items()})
         self._children = [Child(**command) for command in plan["commands"]]
         self._members: list[int] = plan["members"]
@@ -69,7 +68,7 @@ class Supervisor:
         self._links = Links(plan["links"]) if plan["links"] else None
         self._readiness = dict.fromkeys(self._members, "not probed yet")  # by each API server, while the cluster starts
         self._ended: dict[int, float] = {}  # when the API server at this port ended last
-        self._timings: dict[str, float] = {}
+        self._has_clients = False
         self._failure = ""
         self._kept = False
         self._pidfd: int | None = None
@@ -87,12 +86,14 @@ class Supervisor:
             if self._links:
                 await self._links.open()
             self._begin(_STORE)
-            self._begin(_SERVER)
+            if not self._plan["etcd_only"]:
+                self._begin(_SERVER)
             server = await self._listen()
             self._watch_owner()
             if self._balancer:
                 await self._balancer.open()
-            self._go(self._bring_up())
+            if not self._plan["etcd_only"]:
+                self._go(self._bring_up())
             self._go(self._watch_children())
             await self._down.wait()
         except (K8shaError, OSError) as error:
@@ -103,8 +104,6 @@ class Supervisor:
         # The order that ended the cluster is answered before this process ends.
         server.close()
         await asyncio.sleep(0.05)
-
-    # --- the start -------------------------------------------------------------------------------------------------
 
     def _begin(self, *components: str, member: int | None = None) -> None:
         for child in self._children:
@@ -125,7 +124,6 @@ class Supervisor:
                     problems[port] = text
                     self._mark(port, healthy=not text)
                 self._begin_others()
-            self._note("api")
         except TimeoutError as error:
             self._fail(f"the API was not ready within {deadline.seconds:g} s: {error}")
             return
@@ -138,12 +136,13 @@ class Supervisor:
     def _begin_others(self) -> None:
         """Starts the API clients once, for the first member that is ready. The controllers of the other members are
         standbys, and start with the command ``heal``."""
-        ready = (index for index, port in enumerate(self._members) if self._knows_roles(self._readiness[port]))
+        answers = enumerate(self._readiness.values())  # with the status 500, a server knows the roles already
+        ready = (index for index, answer in answers if not answer or answer.startswith("HTTP/1.1 500 "))
         first = next(ready, None)
         if first is None:
             return
-        if "roles" not in self._timings:
-            self._note("roles")
+        if not self._has_clients:
+            self._has_clients = True
             self._begin(_SCHEDULER, member=first)
             self._go(self._begin_controllers(first))
         if not self._balancer or self._balancer.healthy:  # the nodes use the stable address
@@ -169,19 +168,12 @@ class Supervisor:
     def _starts(self, member: int) -> bool:
         return bool(self._readiness[self._members[member]]) and not self._settled.is_set()
 
-    @staticmethod
-    def _knows_roles(answer: str) -> bool:
-        return not answer or answer.startswith("HTTP/1.1 500 ")
-
     async def _step(self, deadline: clock.Deadline, state: str) -> None:
         if self._settled.is_set():
             raise TimeoutError(self._failure)
         if deadline.passed:
             raise TimeoutError(state)
         await asyncio.sleep(0.03)
-
-    def _note(self, milestone: str) -> None:
-        self._timings[milestone] = round(clock.now() - self._born, 3)
 
     def _fail(self, failure: str) -> None:
         if not self._settled.is_set():
@@ -199,8 +191,6 @@ class Supervisor:
             port = self._members[child.member]
             self._ended[port] = clock.now()
             self._mark(port, healthy=False)
-
-    # --- what is watched -------------------------------------------------------------------------------------------
 
     async def _watch_children(self) -> None:
         """Watches the components and the cluster's folder, without which no command could find or stop the cluster."""
@@ -272,8 +262,6 @@ class Supervisor:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    # --- the end ---------------------------------------------------------------------------------------------------
-
     async def _take_down(self) -> None:
         self._fail("the cluster was stopped during startup")
         # At once, and not one after the other: nothing that they would still write is ever read.
@@ -282,14 +270,9 @@ class Supervisor:
             self._balancer.close()
         if self._links:
             self._links.close()
-        for folder in layout.folders_that_go(self._place):
-            shutil.rmtree(folder, ignore_errors=True)
-        for file in layout.files_that_go(self._place):
-            file.unlink(missing_ok=True)
+        layout.clean(self._place)
         self._hold.release()
         self._gone.set()
-
-    # --- orders ----------------------------------------------------------------------------------------------------
 
     async def _listen(self) -> asyncio.Server:
         with files.socket_address(layout.socket_file(self._place)) as address:
@@ -326,6 +309,9 @@ class Supervisor:
                     child.start()
             case "start" | "stop" | "kill" | "freeze" | "thaw" as op:
                 await self._change(op, self._find(order))
+            case "flag":
+                child, prefix = self._find(order), f"--{order['name']}="
+                child.argv = [prefix + order["value"] if text.startswith(prefix) else text for text in child.argv]
             case "cut" | "mend" | "delay" as op:
                 self._change_link(op, order)
             case op:
@@ -337,11 +323,8 @@ class Supervisor:
             case "start":
                 child.thaw()
                 child.start()
-            case "stop":
-                await child.end(_GRACE)
-                self._leave_out(child)
-            case "kill":
-                await child.end(0)
+            case "stop" | "kill":
+                await child.end(_GRACE if op == "stop" else 0)
                 self._leave_out(child)
             case "freeze":
                 child.freeze()
@@ -373,9 +356,7 @@ class Supervisor:
     def _status(self) -> dict[str, Any]:
         return {
             "pid": os.getpid(),
-            "settled": self._settled.is_set(),
             "failure": self._failure,
-            "timings": self._timings,
             "programs": [child.as_dict() for child in self._children],
             "links": self._links.as_list() if self._links else [],
             "served": len(self._served),

@@ -3,21 +3,29 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
 from pytest_k8sha.clusters.providers.base import ClusterState, Request
+from pytest_k8sha.clusters.providers.local.commands import APISERVER, ETCD_SOCKET
+from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import versions
 from pytest_k8sha.clusters.providers.twin.resources import MAX_OBJECT_BYTES
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.errors import StartFailed
+from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.safety.journal import Journal
 
 ADMISSION_PLUGINS = {
@@ -33,19 +41,43 @@ _EGRESS = {
     "egressSelections": [{"name": name, "connection": _NOWHERE} for name in ("cluster", "controlplane")],
 }
 """Routes the API server's connections to webhooks, aggregated APIs, nodes and pods to a socket that cannot exist."""
+_UNDECODABLE = re.compile(
+    r"failed to list [^\n]*(cannot unmarshal|quantities must|parsing time|illegal base64|no kind )[^;\n]*"
+)
 
 
-def start(request: Request, version: str, options: LocalOptions) -> ClusterState:
+def start(request: Request, version: str, options: LocalOptions, *, etcd_only: bool = False) -> ClusterState:
     """Creates a local cluster for a source whose API server has this ``gitVersion``."""
     egress = request.place / "egress.json"
     egress.write_text(json.dumps(_EGRESS))
+    flags = (f"etcd-servers=unix://{ETCD_SOCKET}", *(f"etcd-{name}=" for name in ("cafile", "certfile", "keyfile")))
     isolation = {
         "kubernetes": options.kubernetes or versions.closest_installed(version),
         "etcd_args": (*options.etcd_args, f"max-request-bytes={2 * MAX_OBJECT_BYTES}"),
         "admission_off": (*options.admission_off, "MutatingAdmissionWebhook", "ValidatingAdmissionWebhook"),
-        "apiserver_args": (*options.apiserver_args, f"egress-selector-config-file={egress}"),
+        "apiserver_args": (*options.apiserver_args, *flags, f"egress-selector-config-file={egress}"),
     }
-    return LocalProvider().create(replace(request, options=options.model_copy(update=isolation)))
+    return LocalProvider(etcd_only=etcd_only).create(replace(request, options=options.model_copy(update=isolation)))
+
+
+def etcd(state: ClusterState) -> Etcd:
+    return Etcd(EtcdAccess((f"unix://{state.place}/logs/{ETCD_SOCKET}",)), Impact.DISRUPT)
+
+
+def start_api_server(state: ClusterState, client: Client, accept: Callable[[], bool] = lambda: True) -> None:
+    """Waits until it is ready, and ``accept`` returns True. Raises `StartFailed` and `WaitTimeout`."""
+    control, log = Control(Path(state.place)), Path(state.place, "logs", f"{APISERVER}-0.log")
+
+    def is_ready() -> bool:
+        text = log.read_text(errors="replace")
+        if error := _UNDECODABLE.search(text):
+            raise StartFailed(f"the snapshot has an invalid object ({error[0][:300]})", remedy="take a new snapshot")
+        if failure := control.order("status")["failure"]:
+            raise StartFailed(f"the copy did not start: {failure}", logs={log: text[-2000:]})
+        return bool(client.get("/readyz")) and accept()
+
+    control.order("start", component=APISERVER, member=0)
+    eventually(is_ready, what="the copy is ready", timeout=state.options["start_timeout"], interval=0.1, growth=1.03)
 
 
 @contextmanager

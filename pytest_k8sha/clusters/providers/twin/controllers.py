@@ -39,8 +39,9 @@ _STALLED = 30.0
 may never update its status."""
 
 
-def flag(snapshot: ClusterSnapshot) -> str:
+def flag(snapshot: ClusterSnapshot, *, endpoints: bool = True) -> str:
     disabled = (*_DISABLED, *(["deployment"] if _lacks_replica_sets(snapshot) else []))
+    disabled += () if endpoints else ("endpoint", "endpointslice", "endpointslicemirroring")
     return ",".join(["controllers=*", *(f"-{name}" for name in disabled)])
 
 

@@ -1,12 +1,28 @@
-"""Makes CustomResourceDefinitions work without their conversion webhooks."""
+"""Makes CustomResourceDefinitions work without their conversion webhooks, and without their schemas."""
 
 from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 
 HAD_WEBHOOK = "k8sha.dev/had-conversion-webhook"
+_ANY = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+
+
+def with_schemas(snapshot: ClusterSnapshot, groups: Collection[str]) -> ClusterSnapshot:
+    """Keeps only the schemas of these API groups, or all for ``*``. Large ones take most of the time in which a copy
+    starts, and only a write needs them."""
+    definitions = [
+        crd
+        if "*" in groups or crd["spec"]["group"] in groups
+        else {**crd, "spec": {**crd["spec"], "versions": [{**v, "schema": _ANY} for v in crd["spec"]["versions"]]}}
+        for crd in snapshot[DEFINITIONS]
+    ]
+    return replace(snapshot, objects={**snapshot.objects, DEFINITIONS: definitions}) if definitions else snapshot
 
 
 def remove_conversion(snapshot: ClusterSnapshot) -> None:

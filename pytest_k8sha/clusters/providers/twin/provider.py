@@ -89,9 +89,9 @@ class TwinProvider(LocalProvider):
 
     def capabilities(self, state: ClusterState) -> Mapping[str, str]:
         """Omits those of the control plane, which is not the source's."""
-        facts = about(state)
+        facts, heartbeat = about(state), super().capabilities(_as_local(state))["faults:heartbeat"]
         return {
-            "faults:heartbeat": super().capabilities(_as_local(state))["faults:heartbeat"],
+            **({"faults:heartbeat": heartbeat} if state.options.get("controllers", True) else {}),
             "issuer": "the copy's CA key is available",
             "nodes:copied": " ".join([f"a copy of {facts.source} ({facts.version}) at {facts.taken}.", *facts.gaps]),
         }
@@ -149,12 +149,14 @@ def _read(request: Request, options: TwinOptions) -> ClusterSnapshot:
 
 
 def _create(request: Request, snapshot: ClusterSnapshot, options: TwinOptions, source: str) -> ClusterState:
-    from pytest_k8sha.clusters.providers.twin import gaps, loader, policies
+    from pytest_k8sha.clusters.providers.twin import definitions, gaps, loader, policies
 
-    local = control_plane.start(request, snapshot.version, options.local(snapshot))
+    local_options = options.local(snapshot, rehearsal=not source)
+    local = control_plane.start(request, snapshot.version, local_options, etcd_only=True)
     try:
         request.progress(f"copying {len(snapshot['nodes'])} nodes and {len(snapshot['pods'])} pods")
-        loaded, differences = loader.load(local, snapshot)
+        snapshot = definitions.with_schemas(snapshot, options.schemas)
+        loaded, differences = loader.load(local, snapshot, run=options.controllers)
         version = local.details["version"]
         for sentence in (*gaps.other_version(loaded, version), *loaded.notes):
             request.progress(sentence)

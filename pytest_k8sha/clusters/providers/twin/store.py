@@ -37,11 +37,11 @@ class Store:
     """``resource`` is a name such as ``pods`` or ``deployments.apps``.
 
     The objects of a transaction share a resourceVersion, and a watch that resumes among them misses the rest. Start
-    watchers after a bulk write.
+    watchers after a bulk write, or set ``batch``, the most objects in a transaction, to 1.
     """
 
-    def __init__(self, etcd: Etcd) -> None:
-        self._etcd = etcd
+    def __init__(self, etcd: Etcd, batch: int = _MAX_OPERATIONS) -> None:
+        self._etcd, self._batch = etcd, batch
 
     def put(self, resource: str, objects: Iterable[Object]) -> None:
         """Creates or replaces the objects, in the given order."""
@@ -50,12 +50,18 @@ class Store:
     def delete(self, resource: str, objects: Iterable[Object]) -> None:
         self._send({"request_delete_range": {"key": _key(resource, obj)}} for obj in objects)
 
+    def replace(self, resource: str, objects: Iterable[Object]) -> None:
+        """Deletes all objects of the resource first."""
+        key, end = (base64.b64encode(f"{_prefix(resource)}{last}".encode()).decode() for last in "/0")
+        self._send([{"request_delete_range": {"key": key, "range_end": end}}])
+        self.put(resource, objects)
+
     def _send(self, operations: Iterable[dict[str, Any]]) -> None:
         batch: list[dict[str, Any]] = []
         size = 0
         for operation in operations:
             length = len(operation.get("request_put", {}).get("value", ""))
-            if batch and (len(batch) == _MAX_OPERATIONS or size + length > _MAX_BYTES):
+            if batch and (len(batch) == self._batch or size + length > _MAX_BYTES):
                 self._etcd.ask(0, "/v3/kv/txn", {"success": batch}, timeout=_TIMEOUT)
                 batch, size = [], 0
             batch.append(operation)
@@ -64,13 +70,16 @@ class Store:
             self._etcd.ask(0, "/v3/kv/txn", {"success": batch}, timeout=_TIMEOUT)
 
 
-def _key(resource: str, obj: Object) -> str:
+def _prefix(resource: str) -> str:
     plural, _, group = resource.partition(".")
-    prefix = plural if group in GROUPS_WITHOUT_PREFIX else f"{group}/{plural}"
+    return f"/registry/{_PREFIXES.get(resource, plural if group in GROUPS_WITHOUT_PREFIX else f'{group}/{plural}')}"
+
+
+def _key(resource: str, obj: Object) -> str:
     names = [*filter(None, [obj["metadata"].get("namespace")]), obj["metadata"]["name"]]
     if not all(map(is_path_segment, (resource, *names))):
         raise UsageError(f"an object of {resource} has an invalid name", value=names)
-    return base64.b64encode("/".join(("/registry", _PREFIXES.get(resource, prefix), *names)).encode()).decode()
+    return base64.b64encode("/".join((_prefix(resource), *names)).encode()).decode()
 
 
 def _value(obj: Object) -> str:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.base import Request
+from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.safety.journal import Journal
@@ -20,7 +21,7 @@ def test_the_time_to_start_does_not_count_the_building_of_programs(
     place = tmp_path / "east"
     place.mkdir()
     got, began = [], []
-    monkeypatch.setattr(LocalProvider, "_programs", lambda *_: got.append(clock.now()))
+    monkeypatch.setattr(Finder, "all", lambda *_: got.append(clock.now()))
     monkeypatch.setattr(LocalProvider, "_attempt", lambda *found: began.append(found[-1].started))
     provider = LocalProvider(Settings(cache=tmp_path / "cache", state=tmp_path / "state"))
     journal = Journal(tmp_path / "journal", run="test", label="test")
