@@ -8,16 +8,18 @@ from __future__ import annotations
 
 import base64
 import http.client
+import io
+import itertools
 import json
 import re
 import socket
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self, cast
 from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.kube.tls import closing
@@ -37,6 +39,8 @@ _CHANGING = frozenset(
     {"/v3/kv/put", "/v3/kv/txn", "/v3/kv/compaction", "/v3/maintenance/defragment", "/v3/cluster/member/add"}
 )
 
+_PIPELINED = 64
+"""The writes that are sent at once. Their responses fit into the buffer of a socket."""
 _UNIX = "unix://"
 _QUOTA_METRIC = re.compile(rb"^etcd_server_quota_backend_bytes (\S+)$", re.MULTILINE)
 
@@ -266,15 +270,26 @@ class Etcd:
 
     def ask(self, member: int, path: str, body: dict[str, Any] | None = None, *, timeout: float) -> dict[str, Any]:
         """Sends one request to one member."""
-        changes = path in _CHANGING or (body or {}).get("action") == "DEACTIVATE"
-        if changes and self._ceiling < Impact.DISRUPT:
-            raise ImpactRefused(f"POST {path} changes etcd, but the impact ceiling is {self._ceiling}; it was not sent")
+        if path in _CHANGING or (body or {}).get("action") == "DEACTIVATE":
+            self._admit_change(path)
         with self._request(member, path, body or {}, timeout) as answer:
-            status, response = answer.status, json.loads(answer.read())
-        if status != 200:
-            message = str(response.get("message", response))
-            raise ApiError(status, method="POST", path=path, reason="etcd", message=message)
-        return dict(response)
+            return _accepted(path, answer.status, answer.read())
+
+    def write_each(self, member: int, path: str, bodies: Iterable[Mapping[str, Any]]) -> None:
+        """Sends writes in order over the connection of `keep_alive`, without waiting for one response at a time."""
+        self._admit_change(path)
+        connection, contents = self._kept[member], map(json.dumps, bodies)
+        head = f"POST {path} HTTP/1.1\r\nHost: {connection.host}\r\nContent-Length: "
+        with self._transport_errors(member, "POST", path):
+            while batch := [f"{head}{len(text)}\r\n\r\n{text}" for text in itertools.islice(contents, _PIPELINED)]:
+                connection.send("".join(batch).encode())
+                stream = _Responses(connection.sock.makefile("rb", buffering=0))
+                for status, content in [stream.read_response() for _ in batch]:
+                    _accepted(path, status, content)
+
+    def _admit_change(self, path: str) -> None:
+        if self._ceiling < Impact.DISRUPT:
+            raise ImpactRefused(f"POST {path} changes etcd, but the impact ceiling is {self._ceiling}; it was not sent")
 
     @contextmanager
     def keep_alive(self, member: int, *, timeout: float) -> Iterator[None]:
@@ -294,15 +309,21 @@ class Etcd:
         method, content = ("GET", None) if body is None else ("POST", json.dumps(body))
         connection = self._kept.get(member) or self._connection(self.urls[member], timeout)
         try:
-            connection.request(method, path, body=content, headers={"Content-Type": "application/json"})
-            with connection.getresponse() as response:
-                yield response
-        except (OSError, http.client.HTTPException, ValueError) as error:
-            url = f"{self.urls[member]}{path}"
-            raise TransportError(_kind(error), method=method, path=url, cause=str(error)) from error
+            with self._transport_errors(member, method, path):
+                connection.request(method, path, body=content, headers={"Content-Type": "application/json"})
+                with connection.getresponse() as response:
+                    yield response
         finally:
             if member not in self._kept:
                 connection.close()
+
+    @contextmanager
+    def _transport_errors(self, member: int, method: str, path: str) -> Iterator[None]:
+        try:
+            yield
+        except (OSError, http.client.HTTPException, ValueError) as error:
+            url = f"{self.urls[member]}{path}"
+            raise TransportError(_kind(error), method=method, path=url, cause=str(error)) from error
 
     def _connection(self, url: str, timeout: float) -> http.client.HTTPConnection:
         if url.startswith(_UNIX):
@@ -323,6 +344,28 @@ class _SocketConnection(http.client.HTTPConnection):
         self.sock.settimeout(self.timeout)
         with files.socket_address(self._path) as address:
             self.sock.connect(address)
+
+
+class _Responses(io.BufferedReader):
+    """Stands in for the socket of several responses, so that they share one buffer."""
+
+    def read_response(self) -> tuple[int, bytes]:
+        response = http.client.HTTPResponse(cast("socket.socket", self))
+        response.begin()
+        return response.status, response.read()
+
+    def makefile(self, _mode: str) -> Self:
+        return self
+
+    def close(self) -> None:
+        """Stays open for the next response."""
+
+
+def _accepted(path: str, status: int, content: bytes) -> dict[str, Any]:
+    response = dict(json.loads(content))
+    if status != 200:
+        raise ApiError(status, method="POST", path=path, reason="etcd", message=str(response.get("message", response)))
+    return response
 
 
 def _kind(error: Exception) -> str:
