@@ -43,8 +43,8 @@ class Else:
 
 def read(cls: type[T], data: Any) -> T:
     """Builds a dataclass from JSON data, and ignores unknown keys. Raises one of `INVALID`."""
-    get = _instance(dict, data).get
-    return cls(**{key: convert(get(key)) for key, convert, required in _fields(cls) if required or key in data})
+    get, readers = _instance(dict, data).get, _fields(cast("Any", cls))
+    return cls(**{key: convert(get(key)) for key, convert, required in readers if required or key in data})
 
 
 @cache

@@ -6,7 +6,7 @@ import logging
 import re
 import tomllib
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from importlib import import_module
 from pathlib import Path
@@ -113,8 +113,7 @@ class CauseTable:
             if cause.title:
                 if "title" in tables.get(cause.name, {}):
                     errors.append(f"{row}: another check declares {cause.name}; give only its name")
-                tables[cause.name] = {"checks": [], **tables.get(cause.name, {}), **cause.as_dict()}
-                tables[cause.name].pop("code", None)
+                tables[cause.name] = {"checks": [], **tables.get(cause.name, {}), **replace(cause, code="").as_dict()}
             if cause.name not in tables and cause.name not in self.causes:
                 errors.append(f"{row}: there is no cause {cause.name}; give it a consequence and a title")
             elif cause.name in tables and row not in tables[cause.name]["checks"]:
