@@ -348,12 +348,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         if not self.guard.owns(name):
             raise UsageError("this namespace was not created by the run and will not be deleted", value=name)
         namespaces = self.resource("v1", "Namespace")
-        try:
-            namespaces.delete(name)
-        except ApiError as error:
-            if error.status == 404:
-                return
-            raise
+        namespaces.delete(name, missing_ok=True)
         if not wait:
             return
         try:

@@ -19,13 +19,12 @@ import urllib3
 
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import responses, tls
-from pytest_k8sha.clusters.kube.connection import Connection, Connector
+from pytest_k8sha.clusters.kube.connection import Connection, Connector, private_file
 from pytest_k8sha.clusters.kube.discovery import TIMEOUT, Discovery
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.clusters.kube.responses import Answer as Answer
 from pytest_k8sha.clusters.kube.retries import Retries
 from pytest_k8sha.core.errors import ApiError, Inconclusive, TransportError
-from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
     from kubernetes.client import ApiClient
@@ -280,14 +279,8 @@ class Client:
     def with_certificate(self, certificate: str, key: str, *, who: str) -> Client:
         """The same server with a client certificate (both PEM). They are kept in the run's private folder."""
         self.guard.run.secrets.add(key)
-        base = self._private / nonce("identity")
-        paths = {}
-        for suffix, text in (("crt", certificate), ("key", key)):
-            path = base.with_suffix(f".{suffix}")
-            path.touch(mode=0o600)
-            path.write_text(text)
-            paths[suffix] = str(path)
-        return self._with_credentials(who, cert_file=paths["crt"], key_file=paths["key"])
+        cert_file, key_file = (private_file(self._private, text.encode()) for text in (certificate, key))
+        return self._with_credentials(who, cert_file=cert_file, key_file=key_file)
 
     def anonymous(self) -> Client:
         """The same server without any credentials."""

@@ -8,7 +8,8 @@ from __future__ import annotations
 import ssl
 import threading
 from base64 import b64decode, b64encode
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cache
 from hashlib import sha256
@@ -34,22 +35,16 @@ POOL = 32
 """Connections kept per thread and cluster."""
 
 _LOADING = threading.Lock()
-_TLS_OPTIONS = {
-    "ssl_ca_cert": "ca_certs",
-    "ca_cert_data": "ca_cert_data",
-    "cert_file": "cert_file",
-    "key_file": "key_file",
-    "tls_server_name": "server_hostname",
-    "assert_hostname": "assert_hostname",
-}
-"""Maps the settings of the package ``kubernetes`` to those of urllib3."""
+_TLS_SETTINGS = ("ssl_ca_cert", "ca_cert_data", "cert_file", "key_file", "tls_server_name", "assert_hostname")
+"""As the package ``kubernetes`` names them."""
+_IN_URLLIB3 = {"ssl_ca_cert": "ca_certs", "tls_server_name": "server_hostname"}
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True)
 class Connection:
-    """A server and the credentials for it. ``tls`` has keys of `_TLS_OPTIONS`, and ``certificate`` is the content of
+    """A server and the credentials for it. ``tls`` has keys of `_TLS_SETTINGS`, and ``certificate`` is the content of
     its ``cert_file``. Without a ``proxy``, the environment may name one."""
 
     host: str
@@ -71,7 +66,7 @@ class Connection:
         proxy = "" if type(pools) is urllib3.PoolManager else settings.proxy
         attributes: dict[str, Any] = {"proxy": proxy, "source": CredentialSource(fetch), "certificate": ""}
         attributes = {name: getattr(client, name, default) for name, default in attributes.items()}
-        tls = {name: getattr(settings, name, None) for name in _TLS_OPTIONS}
+        tls = {name: getattr(settings, name, None) for name in _TLS_SETTINGS}
         connection = cls(str(settings.host), settings.verify_ssl, tls, **attributes)
         vars(connection).update(api_client=client, pools=pools)
         return connection
@@ -88,9 +83,16 @@ class Connection:
     @cached_property
     def pools(self) -> urllib3.PoolManager:
         """The open sockets. Raises `EnvironmentFailure` if the proxy cannot be used."""
-        options = {_TLS_OPTIONS[name]: value for name, value in self.tls.items() if value is not None}
+        options = {_IN_URLLIB3.get(name, name): value for name, value in self.tls.items() if value is not None}
         options |= {"cert_reqs": ssl.CERT_REQUIRED if self.verify else ssl.CERT_NONE, "maxsize": POOL}
-        return self._through_proxy(lambda proxy, headers: _pools(proxy, headers, options))
+        with self._proxy() as (proxy, headers):
+            if proxy.lower().startswith("socks"):
+                from urllib3.contrib.socks import SOCKSProxyManager
+
+                return SOCKSProxyManager(proxy, **options)
+            if proxy:
+                return urllib3.ProxyManager(proxy, proxy_headers=headers, **options)
+            return urllib3.PoolManager(**options)
 
     @cached_property
     def api_client(self) -> ApiClient:
@@ -102,37 +104,28 @@ class Connection:
             authorization = self.source.credential().authorization
             current.api_key = dict.fromkeys(("authorization", "BearerToken"), authorization) if authorization else {}
 
-        def create(proxy: str, headers: dict[str, str] | None) -> ApiClient:
-            settings.proxy, settings.no_proxy, settings.proxy_headers = proxy or None, "", headers
-            return ApiClient(configuration=settings)
-
         settings = Configuration()
         settings.host, settings.verify_ssl = self.host, self.verify
         vars(settings).update(self.tls, retries=False, connection_pool_maxsize=POOL, refresh_api_key_hook=refresh)
         refresh(settings)
-        client = self._through_proxy(create)
+        with self._proxy() as (proxy, headers):
+            settings.proxy, settings.no_proxy, settings.proxy_headers = proxy or None, "", headers
+            client = ApiClient(configuration=settings)
         vars(client).update(source=self.source, certificate=self.certificate, proxy=self.proxy)
         return client
 
-    def _through_proxy(self, create: Callable[[str, dict[str, str] | None], T]) -> T:
+    @contextmanager
+    def _proxy(self) -> Iterator[tuple[str, dict[str, str] | None]]:
         proxy, headers = proxy_of(self.host, self.proxy), None
         parts = urlsplit(proxy)
         if parts.username is not None:
             pair = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
             headers = {"proxy-authorization": f"Basic {b64encode(pair.encode()).decode()}"}
         try:
-            return create(proxy, headers)
+            yield proxy, headers
         except (ImportError, AssertionError) as error:
             problem = f"the proxy {parts.scheme}://{parts.hostname} cannot be used ({error})"
             raise EnvironmentFailure(problem, remedy="pip install PySocks 'kubernetes>=37'") from error
-
-
-def _pools(proxy: str, headers: dict[str, str] | None, options: dict[str, Any]) -> urllib3.PoolManager:
-    if proxy.lower().startswith("socks"):
-        from urllib3.contrib.socks import SOCKSProxyManager
-
-        return SOCKSProxyManager(proxy, **options)
-    return urllib3.ProxyManager(proxy, proxy_headers=headers, **options) if proxy else urllib3.PoolManager(**options)
 
 
 @dataclass(frozen=True)

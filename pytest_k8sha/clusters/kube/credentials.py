@@ -40,14 +40,15 @@ def of(context: Context) -> Credentials:
 
 
 def _certificate(user: dict[str, Any]) -> Credentials | None:
-    raw = _content(user, "client-certificate")
-    if raw is None:
+    inline, path = user.get("client-certificate-data"), user.get("client-certificate", "")
+    if not (inline or path):
         return None
     from cryptography import x509
 
     try:
+        raw = base64.b64decode(inline) if inline else Path(path).read_bytes()
         ends = x509.load_pem_x509_certificate(raw).not_valid_after_utc
-    except ValueError as error:
+    except (OSError, ValueError) as error:
         return Credentials("certificate", said=f"the client certificate cannot be read ({error})")
     return Credentials("certificate", ends.timestamp(), "client certificate")
 
@@ -66,13 +67,3 @@ def _token(user: dict[str, Any]) -> Credentials | None:
     ends, issued = jwt_end(str(token)), jwt_claim(str(token), "iat", float)
     subject = jwt_claim(str(token), "sub", str) if ends and issued and ends - issued <= 86400 else ""
     return Credentials("token", ends, "token" if ends is not None else "a token without a known expiry", subject or "")
-
-
-def _content(user: dict[str, Any], key: str) -> bytes | None:
-    inline, path = user.get(f"{key}-data"), user.get(key)
-    try:
-        if inline:
-            return base64.b64decode(inline)
-        return Path(path).read_bytes() if path else None
-    except (OSError, ValueError):
-        return b""

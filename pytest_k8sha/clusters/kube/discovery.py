@@ -170,20 +170,8 @@ class Discovery:
             except ApiError as error:
                 self.unavailable[path.removeprefix("/apis/")] = error.message
                 continue
-            subs: dict[str, dict[str, frozenset[str]]] = {}
-            for res in listed:
-                parent, _, sub = res["name"].partition("/")
-                if sub:
-                    subs.setdefault(parent, {})[sub] = frozenset(res.get("verbs", []))
-            for res in listed:
-                if "/" not in res["name"]:
-                    yield Kind(
-                        group_name,
-                        version,
-                        res["kind"],
-                        res["name"],
-                        bool(res.get("namespaced")),
-                        frozenset(res.get("verbs", [])),
-                        subs.get(res["name"], {}),
-                        frozenset(res.get("shortNames", [])),
-                    )
+            verbs = {res["name"]: frozenset(res.get("verbs", [])) for res in listed}
+            for res in (res for res in listed if "/" not in res["name"]):
+                plural, namespaced, short = res["name"], bool(res.get("namespaced")), res.get("shortNames", [])
+                subs = {name.partition("/")[2]: verbs[name] for name in verbs if name.startswith(f"{plural}/")}
+                yield Kind(group_name, version, res["kind"], plural, namespaced, verbs[plural], subs, frozenset(short))

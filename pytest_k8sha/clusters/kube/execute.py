@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.connection import warm
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, TransportError
 
@@ -42,17 +44,15 @@ def execute(
     Raises `ApiError` when the server refuses, `TransportError` (timeout) when the command does not end in time, and
     `TransportError` (truncated) when the connection ended without the status that carries the exit code.
     """
+    warm()  # outside the timeout
     deadline = clock.Deadline(timeout)
     socket, path = connect(client, pod, namespace, command, container=container, stdin=bool(stdin), timeout=timeout)
-    try:
+    with closing(socket):
         if stdin:
             socket.write_stdin(stdin)
             if socket.subprotocol == "v5.channel.k8s.io":  # only v5 can signal the end of the input
                 socket.close_channel(0)
-        out, err, status = _listen(socket, deadline, command[0], path)
-    finally:
-        socket.close()
-    return Executed(exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+        return _listen(socket, deadline, command[0], path)
 
 
 def upload(
@@ -71,7 +71,7 @@ def upload(
 
     deadline = clock.Deadline(timeout)
     socket, path = connect(client, pod, namespace, command, container=container, stdin=True, timeout=timeout)
-    try:
+    with closing(socket):
         for chunk in chunks:
             if deadline.passed:
                 raise TransportError("timeout", method="EXEC", path=path, cause=f"no end after {timeout:g} s")
@@ -79,10 +79,7 @@ def upload(
                 socket.write_stdin(chunk)
             except (WebSocketException, OSError):
                 break  # the command may have exited, and its status says why
-        out, err, status = _listen(socket, deadline, command[0], path)
-    finally:
-        socket.close()
-    return Executed(exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+        return _listen(socket, deadline, command[0], path)
 
 
 def connect(
@@ -90,21 +87,15 @@ def connect(
 ) -> tuple[Any, str]:
     """Starts a command and returns the connection to it, with the path for messages. Raises as `Client.socket`."""
     path = f"/api/v1/namespaces/{namespace}/pods/{pod}/exec"
-    query: dict[str, object] = {
-        "command": list(command),
-        "stdout": "true",
-        "stderr": "true",
-        "stdin": "true" if stdin else "false",
-        "tty": "false",
-    }
+    query = {"command": list(command), "stdout": "true", "stderr": "true", "stdin": str(stdin).lower(), "tty": "false"}
     if container:
         query["container"] = container
     return client.socket(path, query=query, timeout=timeout), path
 
 
-def _listen(socket: Any, deadline: clock.Deadline, command: str, path: str) -> tuple[bytes, bytes, bytes]:
-    """Both outputs and the status, which the server sends last. It need not close the connection then: some leave that
-    to the client when the command could not be started."""
+def _listen(socket: Any, deadline: clock.Deadline, command: str, path: str) -> Executed:
+    """Reads both outputs and the status, which the server sends last. It need not close the connection then: some leave
+    that to the client when the command could not be started."""
     from websocket import WebSocketException, WebSocketTimeoutException
 
     out, err, status = bytearray(), bytearray(), bytearray()
@@ -123,7 +114,7 @@ def _listen(socket: Any, deadline: clock.Deadline, command: str, path: str) -> t
         if deadline.passed and not status:
             cause = f"{command} did not exit within {deadline.seconds:g} s"
             raise TransportError("timeout", method="EXEC", path=path, cause=cause)
-    return bytes(out), bytes(err), bytes(status)
+    return Executed(exit_code(bytes(status), path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
 
 
 def exit_code(raw: bytes, path: str) -> int:

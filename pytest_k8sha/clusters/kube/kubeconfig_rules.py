@@ -16,7 +16,6 @@ _PROXIES = ("http", "https", "socks5")
 _REMOVED = {"azure": "kubelogin", "gcp": "gke-gcloud-auth-plugin"}
 """The auth providers removed from client-go, and the plugins that replace them."""
 
-
 _INLINE = ("certificate-authority", "client-certificate", "client-key")
 _CLUSTER_TEXTS = ("server", "tls-server-name", "proxy-url")
 _USER_TEXTS = ("token", "tokenFile", "username", "password", "as", "as-uid")
@@ -27,14 +26,6 @@ def _is_texts(value: Any) -> bool:
     return isinstance(value, list) and all(isinstance(entry, str) for entry in value)
 
 
-def _is_text(value: Any) -> bool:
-    return isinstance(value, str)
-
-
-def _is_flag(value: Any) -> bool:
-    return isinstance(value, bool)
-
-
 def _is_variables(value: Any) -> bool:
     return isinstance(value, list) and all(
         isinstance(entry, dict) and entry.get("name") and _is_texts([entry["name"], entry.get("value") or ""])
@@ -42,15 +33,18 @@ def _is_variables(value: Any) -> bool:
     )
 
 
-_FORMS: dict[str, tuple[Callable[[Any], bool], str]] = {
-    **dict.fromkeys(_TEXTS, (_is_text, "a string")),
-    "insecure-skip-tls-verify": (_is_flag, "true or false"),
+_Form = tuple[Callable[[Any], bool], str]
+_TEXT: _Form = (lambda value: isinstance(value, str), "a string")
+_FLAG: _Form = (lambda value: isinstance(value, bool), "true or false")
+_FORMS: dict[str, _Form] = {
+    **dict.fromkeys(_TEXTS, _TEXT),
+    "insecure-skip-tls-verify": _FLAG,
     "as-groups": (_is_texts, "a list of strings"),
     "as-user-extra": (lambda v: isinstance(v, dict) and all(map(_is_texts, v.values())), "a mapping of string lists"),
 }
-_PLUGIN_FORMS: dict[str, tuple[Callable[[Any], bool], str]] = {
-    **dict.fromkeys(("command", "apiVersion", "interactiveMode", "installHint"), (_is_text, "a string")),
-    "provideClusterInfo": (_is_flag, "true or false"),
+_PLUGIN_FORMS: dict[str, _Form] = {
+    **dict.fromkeys(("command", "apiVersion", "interactiveMode", "installHint"), _TEXT),
+    "provideClusterInfo": _FLAG,
     "args": (_is_texts, "a list of strings"),
     "env": (_is_variables, "a list of {name: TEXT, value: TEXT}"),
 }
@@ -71,9 +65,7 @@ def mistyped_fields(data: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
                 yield f"{field}.auth-provider", "a mapping with a name is expected"
 
 
-def _mistyped(
-    entry: Mapping[str, Any], field: str, forms: Mapping[str, tuple[Callable[[Any], bool], str]]
-) -> Iterator[tuple[str, str]]:
+def _mistyped(entry: Mapping[str, Any], field: str, forms: Mapping[str, _Form]) -> Iterator[tuple[str, str]]:
     for key, (fits, form) in forms.items():
         if entry.get(key) is not None and not fits(entry[key]):
             yield f"{field}.{key}", f"{form} is expected"

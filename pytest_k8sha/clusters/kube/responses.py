@@ -62,8 +62,7 @@ def _parse(raw: bytes) -> Any:
 def status_object(body: bytes | None) -> dict[str, Any]:
     """Returns the Status of a rejected upgrade. If the body is not a Status, its text becomes the message."""
     text = (body or b"").decode("utf-8", "replace")
-    try:
-        parsed = json.loads(text)
-    except ValueError:
-        return {"message": text[:2000]}
-    return parsed if isinstance(parsed, dict) else {"message": text[:2000]}
+    with suppress(ValueError):
+        if isinstance(parsed := json.loads(text), dict):
+            return parsed
+    return {"message": text[:2000]}

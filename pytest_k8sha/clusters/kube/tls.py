@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from urllib3 import HTTPConnectionPool, HTTPSConnectionPool, PoolManager
+from urllib3.util.ssl_ import create_urllib3_context
 
 _TRUSTED = ("ca_certs", "ca_cert_dir", "ca_cert_data")
 """Options of urllib3, in the order in which ``load_verify_locations`` takes them."""
@@ -70,7 +71,8 @@ def pooled(options: dict[str, Any]) -> None:
         client_certificate = tuple(options.get(name) for name in _OWN)
         checks = (options.get("cert_reqs"), options.get("assert_hostname"))
         try:
-            modified = tuple(_written(path) for path in (trusted[0], *client_certificate[:2]))
+            # Certificates are renewed in place.
+            modified = tuple(Path(path).stat().st_mtime_ns for path in (trusted[0], *client_certificate[:2]) if path)
             context = _context(trusted, client_certificate, checks, modified)
         except OSError:
             return
@@ -82,8 +84,6 @@ def pooled(options: dict[str, Any]) -> None:
 @lru_cache(maxsize=256)
 def _context(trusted: tuple[Any, ...], client: tuple[Any, ...], checks: tuple[Any, ...], _: object) -> ssl.SSLContext:
     """Returns one context for all clients with the same certificates, because creating one takes milliseconds."""
-    from urllib3.util.ssl_ import create_urllib3_context
-
     context = closing(create_urllib3_context(cert_reqs=checks[0]))
     if any(trusted):
         context.load_verify_locations(*trusted)
@@ -92,8 +92,3 @@ def _context(trusted: tuple[Any, ...], client: tuple[Any, ...], checks: tuple[An
     if client[0]:
         context.load_cert_chain(*client)
     return context
-
-
-def _written(path: str | None) -> int:
-    """Returns a file's modification time, because certificates are renewed in place."""
-    return Path(path).stat().st_mtime_ns if path else 0

@@ -22,8 +22,6 @@ def plain(value: Any, depth: int = 0) -> Any:
     """
     if value is None or isinstance(value, bool) or (type(value) is str and value.isascii()):
         return value
-    if type(value) is dict and depth < MAX_DEPTH:  # the most common case, before the slow tests of abstract types
-        return {_text(str(key)): plain(item, depth + 1) for key, item in value.items()}
     if isinstance(value, Enum):
         return _text(str(value)) if isinstance(value, (str, IntEnum)) else plain(value.value, depth)
     if isinstance(value, str):
@@ -36,7 +34,7 @@ def plain(value: Any, depth: int = 0) -> Any:
         return "[too deep]"
     if is_dataclass(value) and not isinstance(value, type):
         return plain(asdict(value), depth)
-    if isinstance(value, Mapping):
+    if isinstance(value, (dict, Mapping)):
         return {_text(str(key)): plain(item, depth + 1) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [plain(item, depth + 1) for item in value]

@@ -21,7 +21,7 @@ MIN_SECRET = 6
 MIN_LINE = 16
 """The lines of a multiline secret are searched for separately from this length, since output may indent or wrap
 them."""
-_CACHED_TEXTS = 10_000
+_CACHED_TEXTS = 4096
 
 _FIELDS = (
     *("token", "password", "passwd", "passphrase", "authorization", "apikey"),
@@ -119,8 +119,7 @@ class Redactor:
 
     def __init__(self, secrets: Iterable[str | bytes] = ()) -> None:
         self._known = _Known()
-        self._redacted: dict[str, str] = {}
-        """Recent results of `text`. Keys and most values repeat in each finding."""
+        self._cached_text = lru_cache(_CACHED_TEXTS)(self._text)  # keys and most values repeat in each finding
         for secret in secrets:
             self.add(secret)
 
@@ -137,7 +136,7 @@ class Redactor:
         variants |= {part.strip() for part in text.splitlines() if len(part.strip()) >= MIN_LINE}
         # What is a part of the mask itself reveals nothing, and could never be taken out.
         self._known.add(form for form in variants if len(form) >= MIN_SECRET and form not in MASK)
-        self._redacted = {}  # not `clear`: another thread may be about to store a result that ignores this secret
+        self._cached_text = lru_cache(_CACHED_TEXTS)(self._text)  # another thread may still write to the old cache
         return True
 
     def redact(self, value: Any) -> Any:
@@ -146,12 +145,7 @@ class Redactor:
 
     def text(self, value: str) -> str:
         """``value`` without secrets."""
-        redacted = self._redacted
-        if (result := redacted.get(value)) is None:
-            if len(redacted) >= _CACHED_TEXTS:
-                redacted.clear()
-            result = redacted[value] = self._text(value)
-        return result
+        return self._cached_text(value)
 
     def _text(self, value: str) -> str:
         value = self._known_out(value)
@@ -217,7 +211,7 @@ class Redactor:
             return MASK
 
 
-@lru_cache(maxsize=4096)
+@lru_cache(_CACHED_TEXTS)
 def is_credential(name: str) -> bool:
     """Whether a field, an option or an environment variable of this name holds a credential."""
     return name.lower().replace("-", "").replace("_", "").endswith(_FIELDS)
