@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
@@ -115,6 +116,8 @@ class Verdicts:
         case.duration += call.duration
         if call.when == "teardown":
             self._forgive(case, call, report)
+            if case.is_bundled:
+                case.judge.findings.clear()  # they are in the record, and a large cluster has 100,000
             while self._retrying:
                 retries = self._retrying.pop()
                 retries.enabled, retries.repeated = False, 0
@@ -168,7 +171,7 @@ class Verdicts:
                 "reason": reason,
                 "duration": round(case.duration, 6),
                 "started": case.started,
-                **_findings(case),
+                **_findings(case, whole=self.session.options.filtered),
                 **({"unfinished": case.judge.unfinished(error)} if case.judged and verdict is Verdict.FAILED else {}),
             }
         )
@@ -392,10 +395,14 @@ def _kept(case: Case, findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
     return kept
 
 
-def _findings(case: Case) -> dict[str, Any]:
-    count = case.judge.count()
+def _findings(case: Case, *, whole: bool) -> dict[str, Any]:
+    """Unless ``whole``, omits passed findings that `_kept` would drop anyway."""
+    count, findings = case.judge.count(), case.judge.findings
+    if not whole and case.spec and case.spec.impact is Impact.OBSERVE and case.spec.suite != "restore":
+        passed = itertools.count(1)
+        findings = [f for f in findings if f.verdict is not Verdict.PASSED or next(passed) <= PASSED_KEPT]
     return {
-        "findings": [finding.as_dict() for finding in case.judge.findings],
+        "findings": [finding.as_dict() for finding in findings],
         "subjects": {str(verdict): count[verdict] for verdict in Verdict},
         "measures": {measure.name: measure.as_dict() for measure in case.judge.measures},
         **({"tables": case.judge.tables} if case.judge.tables else {}),

@@ -103,9 +103,12 @@ def cluster_reader(cluster: Cluster) -> Reader:
     @cache
     def read(group: str, kind: str, name: str = "") -> list[Object]:
         served = next((k for k in cluster.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None)
-        if served and name:
-            return cluster.resource(served.api_version, kind).list(fields=f"metadata.name={name}")
-        return cluster.snapshot.current(served.api_version, kind) if served else []
+        if served is None:
+            return []
+        cached = cluster.snapshot.cached(served.api_version, kind) if cluster.only_read and not name else None
+        return cached or cluster.resource(served.api_version, kind).list(
+            fields=f"metadata.name={name}" if name else None
+        )
 
     return read
 

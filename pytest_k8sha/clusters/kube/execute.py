@@ -52,7 +52,8 @@ def execute(
             socket.write_stdin(stdin)
             if socket.subprotocol == "v5.channel.k8s.io":  # only v5 can signal the end of the input
                 socket.close_channel(0)
-        return _listen(socket, deadline, command[0], path)
+        out, err, status = _listen(socket, deadline, command[0], path)
+    return Executed(exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
 
 
 def upload(
@@ -79,7 +80,8 @@ def upload(
                 socket.write_stdin(chunk)
             except (WebSocketException, OSError):
                 break  # the command may have exited, and its status says why
-        return _listen(socket, deadline, command[0], path)
+        out, err, status = _listen(socket, deadline, command[0], path)
+    return Executed(exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
 
 
 def connect(
@@ -93,7 +95,7 @@ def connect(
     return client.socket(path, query=query, timeout=timeout), path
 
 
-def _listen(socket: Any, deadline: clock.Deadline, command: str, path: str) -> Executed:
+def _listen(socket: Any, deadline: clock.Deadline, command: str, path: str) -> tuple[bytes, bytes, bytes]:
     """Reads both outputs and the status, which the server sends last. It need not close the connection then: some leave
     that to the client when the command could not be started."""
     from websocket import WebSocketException, WebSocketTimeoutException
@@ -114,7 +116,7 @@ def _listen(socket: Any, deadline: clock.Deadline, command: str, path: str) -> E
         if deadline.passed and not status:
             cause = f"{command} did not exit within {deadline.seconds:g} s"
             raise TransportError("timeout", method="EXEC", path=path, cause=cause)
-    return Executed(exit_code(bytes(status), path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+    return bytes(out), bytes(err), bytes(status)
 
 
 def exit_code(raw: bytes, path: str) -> int:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.grouping import grouped
 
 if TYPE_CHECKING:
     Selector = Mapping[str, Any] | None
@@ -37,24 +39,23 @@ class LabelIndex(Generic[T]):
 
     def __init__(self, items: Iterable[tuple[Mapping[str, str], T]]) -> None:
         self.items = list(items)
-        self._positions: defaultdict[Term, set[int]] = defaultdict(set)
-        for position, (labels, _) in enumerate(self.items):
-            for term in _terms(labels):
-                self._positions[term].add(position)
+        positions = grouped((term, at) for at, (labels, _) in enumerate(self.items) for term in _terms(labels))
+        self._terms = positions.keys()
+        self._positions = cache(lambda term: set(positions.get(term, ())))  # sets are large, and few terms are used
 
     def has_key(self, key: str) -> bool:
         """Whether any item has the label."""
-        return bool(self._positions.get((key, None)))
+        return (key, None) in self._terms
 
     def sample(self, key: str, value: str, count: int) -> list[T]:
         """Up to ``count`` items that have a label."""
-        return [self.items[position][1] for position in islice(self._positions[key, value], count)]
+        return [self.items[position][1] for position in islice(self._positions((key, value)), count)]
 
     def select(self, selector: Selector) -> Iterator[T]:
         """The items that the selector matches, in their order."""
         if selector is None:
             return
-        options = [[self._positions[term] for term in terms] for terms in _requirements(selector)]
+        options = [[self._positions(term) for term in terms] for terms in _requirements(selector)]
         fewest = min(options, key=lambda sets: sum(map(len, sets)), default=None)
         positions = set(range(len(self.items))) if fewest is None else set[int]().union(*fewest)
         for sets in options:

@@ -123,4 +123,6 @@ class _Compactor:
                 if first is not value:
                     parent[key] = self._repeated[content] = first
                 elif not is_text:
+                    if type(value) is dict and len(value) > 8:  # orjson gives these a larger table than they need
+                        value = parent[key] = parts[content] = dict(value.items())
                     self._share(value)
