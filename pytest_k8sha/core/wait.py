@@ -7,14 +7,11 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.condition_source import expression, operand
 from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
-
-if TYPE_CHECKING:
-    from tenacity import RetryCallState
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -52,41 +49,31 @@ def eventually(
     two seconds, whichever is less, and the server's Retry-After is honoured. Raises `WaitTimeout` with the last
     observation.
     """
-    import tenacity
-
     deadline = clock.Deadline(timeout)
     longest = max(interval, min(interval * 10, 2.0))
-
-    def not_yet(error: BaseException) -> bool:
-        return isinstance(error, AssertionError) or (isinstance(error, K8shaError) and error.retryable)
-
-    def pause(state: RetryCallState) -> float:
-        error = state.outcome.exception() if state.outcome else None
-        retry_after = getattr(error, "retry_after", None) or 0.0
-        grown: float = interval * growth ** min(state.attempt_number - 1, 20)
-        return min(max(min(grown, longest), retry_after), deadline.left)
-
-    def give_up(state: RetryCallState) -> T:
-        outcome = state.outcome
-        error = outcome.exception() if outcome else None
-        last = str(error or "") or (describe(outcome.result()) if outcome and not error else repr(error))
-        compared = operand(probe) if not (what or error) and describe is repr else ""
-        last = compared[:LONGEST] or last
-        name = what or expression(probe)
-        raise WaitTimeout(name, waited=deadline.spent, attempts=state.attempt_number, last=last) from error
-
-    retrying = tenacity.Retrying(
-        stop=lambda _: deadline.passed,
-        wait=pause,
-        before_sleep=lambda _: report_wait(what, deadline),
-        sleep=clock.pause,
-        retry=tenacity.retry_if_exception(not_yet) | tenacity.retry_if_result(lambda value: not accept(value)),
-        retry_error_callback=give_up,
-    )
-    try:
-        return retrying(probe)
-    except (WaitTimeout, WaitFailed) as error:
-        raise error.with_traceback(None)  # noqa: B904 - the library's frames are noise
+    attempts = 0
+    while True:
+        attempts += 1
+        error: Exception | None = None
+        try:
+            value = probe()
+        except (WaitTimeout, WaitFailed) as raised:
+            raise raised.with_traceback(None)  # noqa: B904 - the frames of a wait within the probe are noise
+        except (AssertionError, K8shaError) as raised:
+            if not isinstance(raised, AssertionError) and not raised.retryable:
+                raise
+            error = raised
+        if error is None and accept(value):
+            return value
+        if deadline.passed:
+            break
+        report_wait(what, deadline)
+        grown = min(interval * growth ** min(attempts - 1, 20), longest)
+        clock.pause(min(max(grown, getattr(error, "retry_after", None) or 0.0), deadline.left))
+    last = (str(error) or repr(error)) if error else describe(value)
+    compared = operand(probe) if not (what or error) and describe is repr else ""
+    name = what or expression(probe)
+    raise WaitTimeout(name, waited=deadline.spent, attempts=attempts, last=compared[:LONGEST] or last) from error
 
 
 def wait_at_most(
