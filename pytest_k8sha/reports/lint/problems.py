@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.reports import exceptions
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.model import Finding, ReportModel, Result
 from pytest_k8sha.reports.problems import Consequence, TodoItem, problems, todo_list
@@ -19,6 +18,7 @@ from pytest_k8sha.rules.lint.engine.finding import without_indexes
 from pytest_k8sha.rules.lint.linter import NO_INPUT
 
 if TYPE_CHECKING:
+    from pytest_k8sha.reports.exceptions import Rule
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.linter import Result as LintResult
 
@@ -56,16 +56,21 @@ def _recorded(finding: LintFinding) -> Finding:
     return Finding(subject, Verdict.FAILED, finding.message, code=finding.code or "invalid", object=ref)
 
 
-def for_manifests(rules: Iterable[exceptions.Rule]) -> list[exceptions.Rule]:
+def for_manifests(rules: Iterable[Rule]) -> list[Rule]:
     """Manifests name no cluster, so the exceptions of all clusters apply to them."""
     return [rule.model_copy(update={"cluster": "", "uid": ""}) for rule in rules]
 
 
-def classify(result: LintResult, rules: Sequence[exceptions.Rule]) -> None:
+def classify(result: LintResult, rules: Sequence[Rule]) -> None:
     """Gives each finding its id and cause, decides whether that of a check is broken, and moves the accepted ones."""
     model, ordered = report_of(result.findings)
-    outcome = exceptions.apply(model, for_manifests(rules))
-    expired = {offender.id for offender, _ in outcome.expired}
+    expired, unused = set[str](), set[str]()
+    if rules:
+        from pytest_k8sha.reports import exceptions  # imports pydantic
+
+        outcome = exceptions.apply(model, for_manifests(rules))
+        expired = {offender.id for offender, _ in outcome.expired}
+        unused = {r.problem for r, _ in outcome.unused if r.problem and not r.findings}
     causes = {offender.id: problem.cause for problem in problems(model) for offender in problem.findings}
     classified, table = {}, cause_table()
     for finding, offender in zip(ordered, offenders(model), strict=True):
@@ -84,8 +89,7 @@ def classify(result: LintResult, rules: Sequence[exceptions.Rule]) -> None:
     result.accepted = [finding for finding in findings if finding.accepted]
     if count := sum(finding.expired for finding in findings):
         result.notes.append(f"findings whose exceptions have expired: {count}")
-    unknown = {r.problem for r, _ in outcome.unused if r.problem and not r.findings} - table.causes.keys()
-    result.notes += [f"an exception has the unknown cause {name}" for name in sorted(unknown)]
+    result.notes += [f"an exception has the unknown cause {name}" for name in sorted(unused - table.causes.keys())]
 
 
 def ranked(findings: Iterable[LintFinding]) -> list[tuple[TodoItem, list[LintFinding]]]:

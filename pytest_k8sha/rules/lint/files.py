@@ -57,6 +57,8 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bo
     """Reads the files, and the ``*.yaml``, ``*.yml`` and ``*.json`` below the folders; ``-`` stands for ``stdin``.
     Renders the charts and kustomizations among them. Without ``test_data``, skips such folders below a path."""
     result = Texts()
+    unrendered.real_path.cache_clear()
+    unrendered.parsed.cache_clear()
     files: dict[Path, Path] = {}  # each file with the argument that led to it
     for path in dict.fromkeys(paths):
         if str(path) == "-":

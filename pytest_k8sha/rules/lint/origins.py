@@ -11,18 +11,18 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.objects import REFUSED, REMOVED, UNREADABLE
 from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE, Skipped
-from pytest_k8sha.rules.lint.unrendered import CHART, text_of
+from pytest_k8sha.rules.lint.unrendered import CHART, parsed, text_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.yaml_io import tree
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.files import Text
     from pytest_k8sha.rules.lint.roots import Rendering
 
 Position = tuple[str, int, int]
-Steps = list[tuple[str | int, tree.Node]]
+Steps = list[tuple[str | int, "tree.Node"]]
 """The way from an object to one of its fields: each key or index with its value."""
 _PART_IS_EMPTY = re.compile(r"^[-.:/]|[-.:/]$")
 
@@ -41,8 +41,8 @@ def in_sources(texts: Sequence[Text], findings: list[LintFinding], skipped: list
                 skipped.append(Skipped("object", str(finding.object or path), reason, path, line))
                 continue
             placed = replace(finding, path=path, line=line, column=column, edits=())
-        count[placed.position, finding.path] += 1
-        placed = replace(placed, occurrence=count[placed.position, finding.path])
+        count[key := (placed.position, finding.path)] += 1
+        placed = replace(placed, occurrence=count[key]) if count[key] > 1 else placed
         moved.setdefault((placed.position, placed.object), placed)
     entries = [e for e in skipped if e.type != "release" or (e.kind, re.split("[ /]", e.name)[-1]) not in followed]
     for index, entry in enumerate(entries):
@@ -59,12 +59,12 @@ class _Origin:
 
     @cached_property
     def _roots(self) -> list[tree.Node]:
-        return [document.root for document in tree.parse(self._rendering.text)[0] if document.root.entries]
+        return [document.root for document in parsed(self._rendering.text)[0] if document.root.entries]
 
     @cached_property
     def _sources(self) -> list[tuple[Path, tree.Node]]:
         files = [*self._package.manifests, *reversed(self._package.patches)]
-        return [(file, document.root) for file in files for document in tree.parse(text_of(file))[0]]
+        return [(file, document.root) for file in files for document in parsed(text_of(file))[0]]
 
     def _steps(self, line: int, column: int, name: str) -> Steps:
         index = bisect_right(self._roots, line - 1, key=lambda root: root.line)

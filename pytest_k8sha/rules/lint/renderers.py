@@ -100,6 +100,7 @@ def _run(candidates: Sequence[Sequence[str]]) -> tuple[str, str]:
     if argv is None:
         return "", f"{' or '.join(argv[0] for argv in candidates)} is not on PATH"
     env = {name: value for name, value in os.environ.items() if not name.startswith(("HELM_", "KUBE", "KUSTOMIZE_"))}
+    env.setdefault("GOGC", "400")  # they end within seconds, so collecting garbage less often saves a seventh
     try:
         done = processes.run(argv, timeout=TIMEOUT, env=env | _OFFLINE | {"HELM_NO_PLUGINS": "1"}, check=False)
     except (ProgramFailed, ProgramUnavailable):

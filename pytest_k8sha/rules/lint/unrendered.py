@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from fnmatch import fnmatch
+from functools import cache, lru_cache
 from os.path import isdir, isfile
 from pathlib import Path
 from typing import Any
@@ -33,6 +34,9 @@ _HARMLESS |= {"generators", "generatorOptions", "configMapGenerator", "secretGen
 KIND = re.compile(r"^kind: *[\"']?(\w+)", re.MULTILINE)
 _REMOTE = re.compile(r"^[^/]*[:@]|^github\.com|_git/|\.git\b", re.IGNORECASE)
 _ENCODED = re.compile(r"^%TAG|![<!]\S*(?:binary|%)", re.MULTILINE)
+
+parsed = lru_cache(maxsize=2048)(tree.parse)
+"""Parses a text only once, although many overlays include it. Do not change the result."""
 
 
 @dataclass(eq=False)
@@ -141,7 +145,7 @@ class Package:
     def _documents(self, file: Path, text: str | None = None) -> list[dict[str, Any]]:
         """Returns the mappings in a file, or in a text that it includes."""
         content = text_of(file) if text is None else text
-        documents, mistakes = tree.parse(content)
+        documents, mistakes = parsed(content)
         if mistakes or _ENCODED.search(content) or (text is None and not content):
             self.obstacle = "has a file that is empty, invalid or ambiguous"
         self.problems += syntax_errors(file, content) if mistakes and text is None else []
@@ -240,7 +244,7 @@ def _may_be_added_later(path: Path) -> bool:
 
 
 def syntax_errors(file: Path, text: str) -> list[FileProblem]:
-    mistakes = tree.parse(text)[1] if "{{" not in text else ()
+    mistakes = parsed(text)[1] if "{{" not in text else ()
     return [FileProblem(str(file), m.line, m.field, m.message) for m in mistakes if m.fatal]
 
 
@@ -261,7 +265,9 @@ def joined(folder: Path, name: str) -> Path:
     return path if real_path(path) == real_path(target) else target
 
 
+@cache
 def real_path(path: Path) -> Path:
+    """`pytest_k8sha.rules.lint.files.read` clears the cache, because links and the working directory may change."""
     return Path(os.path.realpath(path))  # unlike Path.resolve, it accepts a loop of links
 
 

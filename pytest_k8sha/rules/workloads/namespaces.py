@@ -36,6 +36,7 @@ def is_managed(namespace: str) -> bool:
     return namespace in names or namespace.startswith(prefixes)
 
 
+@cache
 def is_add_on(namespace: str) -> bool:
     """Returns whether a shared add-on usually has a namespace of this name."""
     return any(fnmatchcase(namespace, pattern) for pattern in (*COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES))

@@ -8,8 +8,15 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
-from pytest_k8sha.systems.istio.mesh_objects import NEVER_MATCHES, REFUSED, SECURITY, mesh_of, namespace_of, spec_of
-from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
+from pytest_k8sha.systems.istio.mesh_objects import (
+    NEVER_MATCHES,
+    REFUSED,
+    SECURITY,
+    is_enforced,
+    mesh_of,
+    namespace_of,
+    spec_of,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope

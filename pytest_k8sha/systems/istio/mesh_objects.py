@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha.extension import Rule, Scope, name_of, value_at
+from pytest_k8sha.extension import Rule, Scope, annotations_of, name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -35,6 +35,11 @@ class ClusterScope(Scope):
     clusters may have more Services and pods."""
 
     has_peers = False
+
+
+def is_enforced(obj: Object) -> bool:
+    dry_run = str(annotations_of(obj).get("istio.io/dry-run")).lower() in {"true", "t", "1"}
+    return not dry_run and spec_of(obj).get("action") != "AUDIT"
 
 
 def spec_of(obj: Object) -> Object:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 from pytest_k8sha.rules.tenancy.network.addons import first_spec
-from pytest_k8sha.systems.istio import policy_evaluation
+from pytest_k8sha.systems.istio import mesh_objects, policy_evaluation
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.addons import Object
@@ -25,7 +25,7 @@ NETWORK_ADDONS = [
         "security.istio.io",
         {
             "AuthorizationPolicy": PolicyEffect(
-                ("Ingress",), can_allow=False, enforced=policy_evaluation.is_enforced, cluster_wide=_is_mesh_wide
+                ("Ingress",), can_allow=False, enforced=mesh_objects.is_enforced, cluster_wide=_is_mesh_wide
             )
         },
         enforcer=policy_evaluation.read,

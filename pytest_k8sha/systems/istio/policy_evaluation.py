@@ -24,6 +24,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 )
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name, unknown_fields
 from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all, without_source
+from pytest_k8sha.systems.istio.mesh_objects import is_enforced
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
 
 if TYPE_CHECKING:
@@ -104,11 +105,6 @@ def _undiscovered(view: ClusterView, config_map: Object, root: str) -> set[str]:
         return {name for name in labels if not any(selects(selector, labels[name]) for selector in selectors)}
     except MALFORMED as error:
         raise NotEvaluated(f"the discoverySelectors in ConfigMap {name_of(config_map)} are not valid") from error
-
-
-def is_enforced(obj: Object) -> bool:
-    dry_run = str(annotations_of(obj).get("istio.io/dry-run")).lower() in {"true", "t", "1"}
-    return not dry_run and _spec(obj).get("action") != "AUDIT"
 
 
 def _spec(obj: Object) -> Object:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 _STEP = re.compile(r"\[[^\]]*\]|'[^']*'|[^.\[']+")
+
+_Found = tuple[Any, tuple[str | int, ...], Mapping[str, Any]]
+"""Like `Field`, with the steps from the root. Most paths lead nowhere, and a `FieldPath` for each step is slow."""
 
 
 class Field(NamedTuple):
@@ -32,30 +34,40 @@ def alternatives(path: str) -> list[list[str]]:
 
 def find(root: Field, path: str) -> Iterator[Field]:
     """Yields the fields below ``root`` that have a value. A field of another type than the path expects has none."""
+    for value, steps, siblings in _found((root.value, (), root.siblings), path):
+        at = FieldPath(root.at.obj, root.at.path + steps, root.at.container) if steps else root.at
+        yield Field(value, at, siblings)
+
+
+def _found(root: _Found, path: str) -> Iterator[_Found]:
     for steps in alternatives(path):
         fields = [root]
         for step in steps:
-            if not (fields := [child for parent in fields for child in _children(parent, step)]):
+            parents, fields = fields, []
+            for parent in parents:
+                value = parent[0]
+                if step[0] == "[":
+                    fields += _items(parent, step[1:-1])
+                elif isinstance(value, dict) and (child := value.get(key := step.strip("'"))) is not None:
+                    fields.append((child, (*parent[1], key), value))
+            if not fields:
                 break
         yield from fields
 
 
-def _children(parent: Field, step: str) -> list[Field]:
+def _items(parent: _Found, condition: str) -> list[_Found]:
     value, at, _ = parent
-    if not step.startswith("["):
-        key = step.strip("'")
-        return [Field(value[key], at / key, value)] if isinstance(value, dict) and value.get(key) is not None else []
-    items = [Field(item, at / index) for index, item in enumerate(value)] if isinstance(value, list) else [parent]
-    if (condition := step[1:-1]).startswith("--"):
-        flags = ((str(item.value).partition("="), item.at) for item in items)
-        return [Field(text, location) for (flag, _, text), location in flags if flag == condition]
-    return [item for item in items if not condition or _holds(item, condition)]
+    items = [(item, (*at, index), {}) for index, item in enumerate(value)] if isinstance(value, list) else [parent]
+    if condition.startswith("--"):
+        flags = ((str(item).partition("="), location) for item, location, _ in items)
+        return [(text, location, {}) for (flag, _, text), location in flags if flag == condition]
+    return [item for item in items if _holds(item, condition)] if condition else items
 
 
-def _holds(item: Field, condition: str) -> bool:
+def _holds(item: _Found, condition: str) -> bool:
     if condition.startswith("!"):
         return not _holds(item, condition[1:])
     path, has_value, expected = condition.partition("=")
     if has_value:
-        return any(str(match.value).lower() == expected.lower() for match in find(item, f"{path}[]"))
-    return any(match.value for match in find(item, path))
+        return any(str(value).lower() == expected.lower() for value, _, _ in _found(item, f"{path}[]"))
+    return any(value for value, _, _ in _found(item, path))
