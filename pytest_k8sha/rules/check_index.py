@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import replace
 from functools import cache, partial
 from importlib import import_module
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 PATH = Path(__file__).with_suffix(".json")
 
 _functions: dict[str, str] = {}
+_kinds: dict[str, list[str]] = {}
 
 
 def installed_checks() -> Mapping[str, CheckSpec]:
@@ -40,12 +41,18 @@ def bundled_checks() -> Mapping[str, CheckSpec]:
     """Returns the checks of the suites and of the built-in systems, by id."""
     entries = json.loads(PATH.read_text("utf-8"))
     _functions.update((entry["id"], entry.pop("function", "")) for entry in entries)
+    _kinds.update((entry["id"], entry.pop("kind")) for entry in entries if "kind" in entry)
     return {entry["id"]: _spec(entry) for entry in entries}
 
 
 def function_of(check_id: str) -> str:
     """Returns ``MODULE:NAME`` of a bundled check's function; empty for any other check."""
     return _functions.get(check_id, "") if check_id in bundled_checks() else ""
+
+
+def functions_for(kinds: Container[tuple[str, ...]]) -> list[str]:
+    """Returns ``MODULE:NAME`` of each bundled `resource_check` that lints one of these apiVersions and kinds."""
+    return [_functions[check_id] for check_id in bundled_checks() if tuple(_kinds.get(check_id, ())) in kinds]
 
 
 def _spec(entry: dict[str, Any]) -> CheckSpec:
@@ -100,12 +107,15 @@ def _run_on_manifests(function: str, manifests: object) -> Iterable[Finding]:
 
 def generate() -> str:
     """Returns the content of ``check_index.json``, with one line for each check."""
+    from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
+
     catalogue, third_party = Catalogue.of([bundled("suites")]), third_party_checks()
     lines = []
     for check_id in sorted(catalogue.checks.keys() - third_party.keys()):
         spec, name = _declared_checks().get(check_id, (catalogue.checks[check_id], ""))
         function = unwrap(_load(name) if name else catalogue.functions[check_id])
         entry = {**spec.as_dict(), "suite": "", "fixtures": spec.fixtures, "function": name}
+        entry["kind"] = (rule := resource_rule_of(function)) and (rule.api_version, rule.kind)
         if spec.on_manifests:  # a lambda can be reached only through its check
             function = function if spec.on_manifests.__name__ == "<lambda>" else spec.on_manifests
             entry["on_manifests"] = f"{function.__module__}:{function.__name__}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 from fractions import Fraction
+from functools import lru_cache
 
 from pytest_k8sha.core.errors import UsageError
 
@@ -27,9 +28,13 @@ def is_quantity(text: str | float) -> bool:
 
 def parse(text: str | float) -> Fraction:
     """``"500m"`` → 1/2, ``"1Gi"`` → 1073741824. Raises `UsageError` for an invalid quantity."""
-    match = _FORM.fullmatch(str(text).strip())
-    if not match:
-        raise UsageError("invalid quantity", value=str(text), allowed=["500m", "2", "1Gi", "1e3"])
+    return _parse(str(text))
+
+
+@lru_cache(maxsize=1024)
+def _parse(text: str) -> Fraction:
+    if not (match := _FORM.fullmatch(text.strip())):
+        raise UsageError("invalid quantity", value=text, allowed=["500m", "2", "1Gi", "1e3"])
     number, exponent, suffix = match.groups()
     scale = Fraction(10) ** int(exponent[1:]) if exponent else _FACTORS[suffix or ""]
     return Fraction(number) * scale

@@ -285,8 +285,9 @@ def _read_object(result: Document, path: str, root: tree.Node, source: str, *, s
     if shape is None and (name_node := root.get("metadata", "name")) and not isinstance(name_node.value, str | None):
         message = f"expected a string, got {structure.describe_type(name_node)}"
         report.add(REFUSED, name_node, message, remedy="write the name in quotes")
-    ref = manifest.ref if root.text("metadata", "name") or root.text("metadata", "generateName") else None
-    result.findings += [replace(finding, object=ref) for finding in (*findings, *report.findings)]
+    for finding in (*findings, *report.findings):
+        is_named = root.text("metadata", "name") or root.text("metadata", "generateName")
+        result.findings.append(replace(finding, object=manifest.ref if is_named else None))
     refused = [finding.field for finding in report.findings if finding.rule is REFUSED]
     if kind == "PodDisruptionBudget":
         data.setdefault("spec", {})

@@ -8,11 +8,14 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Severity as CheckSeverity
-from pytest_k8sha.rules.check_index import bundled_checks, installed_checks
+from pytest_k8sha.core.registry import systems
+from pytest_k8sha.rules.catalogue import spec_of
+from pytest_k8sha.rules.check_index import bundled_checks, functions_for, installed_checks
 from pytest_k8sha.rules.lint.engine.finding import Rule, Severity
 from pytest_k8sha.rules.lint.rule_runner import is_custom
-from pytest_k8sha.rules.system_checks import checks_by_id
+from pytest_k8sha.rules.system_checks import CHECKS
 from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
 
 if TYPE_CHECKING:
@@ -56,14 +59,15 @@ def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
                 yield spec.id, result
         except NotEvaluated:  # there is no subject
             continue
-    # Without a custom resource, the checks of the systems are not imported.
-    if custom := [manifest for manifest in applied.manifests if is_custom(manifest.data)]:
-        for check, (_, function) in checks_by_id().items():
-            if (resource_rule := resource_rule_of(function)) is None:
-                continue
-            for manifest in custom:
-                if (manifest.data["apiVersion"], manifest.kind) == (resource_rule.api_version, resource_rule.kind):
-                    yield from ((check, result) for result in resource_rule.evaluate(manifest.data))
+    custom = grouped(((m.data["apiVersion"], m.kind), m.data) for m in applied.manifests if is_custom(m.data))
+    functions = functions_for(custom)
+    for system in systems() if custom else ():
+        if system.built_in and not any(name.startswith(f"{system.package}.") for name in functions):
+            continue  # importing the checks of all systems takes longer than linting most folders
+        for function in CHECKS.provided_by(system):
+            if (rule := resource_rule_of(function)) and (declared := spec_of(function)):
+                for obj in custom.get((rule.api_version, rule.kind), ()):
+                    yield from ((declared.id, result) for result in rule.evaluate(obj))
 
 
 @cache

@@ -132,7 +132,7 @@ class Workload:
 
     @property
     def containers(self) -> list[Object]:
-        return list(self.pod.get("containers") or [])
+        return list((self._template.get("spec") or {}).get("containers") or [])
 
     @property
     def sidecars(self) -> list[Object]:

@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core import processes
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.core.yaml_io.parser import parse_with
 from pytest_k8sha.rules.lint import files, renderers
 from pytest_k8sha.rules.lint.linter import Result, lint
 from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE
@@ -282,3 +284,30 @@ def test_a_chart_that_needs_a_value_gets_those_of_its_first_test(tmp_path: Path)
     assert unrendered(linted(folder)) == [folder.name]
     written(folder, **{"ci__a-values_yaml": "replicas: 1\n", "ci__b-values_yaml": "replicas: 2\n"})
     assert places(linted(folder), folder, "AVL-WRK-001") == ["templates/web.yaml:7"]
+
+
+def test_a_base_of_many_overlays_is_parsed_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    base, texts = "resources: [web.yaml]\n", list[str]()
+    overlays = {f"{name}/kustomization.yaml": "resources: [../base]\n" for name in "abc"}
+    for name, text in {"base/kustomization.yaml": base, "base/web.yaml": WEB, **overlays}.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+
+    def counted(build: Any, text: str) -> Any:
+        texts.append(text)
+        return parse_with(build, text)
+
+    monkeypatch.setattr(tree, "parse_with", counted)
+    assert files.read([tmp_path]).texts
+    assert texts.count(base) == 1
+
+
+def test_a_link_that_changes_between_two_runs_is_followed_again(tmp_path: Path) -> None:
+    for name in ("a", "b"):
+        (tmp_path / f"{name}.yaml").write_text(WEB)
+    (tmp_path / "kustomization.yaml").write_text("resources: [link.yaml]\n")
+    for name in ("a", "b"):
+        (tmp_path / "link.yaml").unlink(missing_ok=True)
+        (tmp_path / "link.yaml").symlink_to(f"{name}.yaml")
+        alone = [Path(text.path).stem for text in files.read([tmp_path]).texts if not text.group]
+        assert alone == [{"a": "b", "b": "a"}[name]]

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import subprocess  # noqa: TID251 - only a new interpreter shows what is imported
 import sys
+from pathlib import Path
 
 from pytest_k8sha.rules.lint.system_rules import LINT_RULES, LintRules, terms_of
 
@@ -26,6 +28,17 @@ from pytest_k8sha.rules.lint import files, linter
 assert linter.lint(files.Texts([files.Text("web.yaml", sys.stdin.read())])).judged
 print(*sys.modules)
 """
+CUSTOM = """---
+{apiVersion: monitoring.coreos.com/v1, kind: ThanosRuler, metadata: {name: rules}, spec: {replicas: 1}}
+---
+{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: web}, spec: {hosts: [web]}}
+"""
+COMMAND = """
+import sys
+from pytest_k8sha.cli.lint import lint
+lint.main(sys.argv[2:], standalone_mode=False)
+print(*sys.modules, file=sys.stderr)
+"""
 
 
 def test_plain_manifests_import_no_parser_and_no_rules_of_other_kinds() -> None:
@@ -33,6 +46,18 @@ def test_plain_manifests_import_no_parser_and_no_rules_of_other_kinds() -> None:
     optional = {f"{system.package}.lint_rules" for system, _ in LINT_RULES.items() if terms_of(system)}
     assert "pytest_k8sha.systems.istio.lint_rules" in optional
     assert {*output.stdout.split()} & {"promql_parser", "tree_sitter", "pydantic", *optional} == set()
+
+
+def test_a_custom_resource_imports_only_the_checks_of_its_own_system(tmp_path: Path) -> None:
+    (tmp_path / "web.yaml").write_text(PLAIN + CUSTOM)
+    command = [sys.executable, "-c", COMMAND, "lint", "--format", "json", tmp_path]
+    output = subprocess.run(command, text=True, capture_output=True, check=False, cwd=tmp_path)
+    modules = {*output.stderr.split()}
+    assert {name for name in modules if name.endswith(".checks")} == {"pytest_k8sha.systems.thanos.checks"}
+    assert "pydantic" not in modules
+    assert any(
+        finding.get("object", {}).get("kind") == "ThanosRuler" for finding in json.loads(output.stdout)["findings"]
+    )
 
 
 def test_the_terms_of_a_system_cover_its_own_kinds() -> None:
