@@ -53,7 +53,8 @@ def test_a_custom_resource_imports_only_the_checks_of_its_own_system(tmp_path: P
     command = [sys.executable, "-c", COMMAND, "lint", "--format", "json", tmp_path]
     output = subprocess.run(command, text=True, capture_output=True, check=False, cwd=tmp_path)
     modules = {*output.stderr.split()}
-    assert {name for name in modules if name.endswith(".checks")} == {"pytest_k8sha.systems.thanos.checks"}
+    systems = {name.split(".")[2] for name in modules if name.endswith(".checks")}
+    assert systems == {"thanos", "prometheus"}  # the first uses the second
     assert "pydantic" not in modules
     assert any(
         finding.get("object", {}).get("kind") == "ThanosRuler" for finding in json.loads(output.stdout)["findings"]
