@@ -9,6 +9,7 @@ from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.grouping import grouped
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -94,11 +95,7 @@ def formats_in(*sources: Source) -> list[Any]:
 
 def by_kind(*sources: Source) -> ObjectRules:
     """Returns the functions that are declared for objects."""
-    table: dict[tuple[str, str], list[ObjectRule]] = {}
-    for declaration in declared_in(*sources):
-        for kind in declaration.kinds:
-            table.setdefault(kind, []).append(declaration.function)
-    return table
+    return grouped((kind, declared.function) for declared in declared_in(*sources) for kind in declared.kinds)
 
 
 def combined(*tables: ObjectRules) -> dict[tuple[str, str], ObjectRule]:

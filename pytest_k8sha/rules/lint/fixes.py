@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import source, text_edits
@@ -197,10 +198,7 @@ def _added(parent: tree.Node, name: str, value: str) -> tuple[Edit, ...]:
 def write(findings: Iterable[LintFinding]) -> list[LintFinding]:
     """Writes the edits of the findings to their files, and returns those that were written. Raises `EnvironmentFailure`
     for a file that cannot be written."""
-    by_path: dict[str, list[LintFinding]] = {}
-    for finding in findings:
-        if finding.edits:
-            by_path.setdefault(finding.path, []).append(finding)
+    by_path = grouped((finding.path, finding) for finding in findings if finding.edits)
     return [written for path, fixable in by_path.items() for written in _write(Path(path), fixable)]
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint import (
     api_versions,
@@ -41,7 +42,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.lint.roots import Group
     from pytest_k8sha.rules.lint.skipped import Skipped
-    from pytest_k8sha.rules.workloads.model import Object
 
 NOTHING_EVALUATED = 5
 NO_INPUT = "no-input"
@@ -125,9 +125,8 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     broken = {finding.path for finding in findings if finding.rule is objects.UNREADABLE}
     broken |= {text.path for text, document in zip(manifest_texts, documents, strict=True) if not document.complete}
     result.objects = len(manifests) + result.judged
-    by_kind: dict[tuple[str, str], list[Object]] = {}
+    by_kind = grouped(((manifest.group, manifest.kind), manifest.data) for manifest in manifests)
     for manifest in manifests:
-        by_kind.setdefault((manifest.group, manifest.kind), []).append(manifest.data)
         if (manifest.group, manifest.kind) == ("", "ConfigMap"):
             for key, reason in text_files.unchecked_in(manifest.data).items():
                 name = f"{key} in ConfigMap {manifest.name}"
@@ -141,10 +140,7 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     if strict:
         findings = [replace(f, severity="error", strict=True) if f.severity == "warning" else f for f in findings]
     contents = {text.path: text.text for text in texts.texts}
-    by_path: dict[str, list[LintFinding]] = {}
-    for finding in findings:
-        by_path.setdefault(finding.path, []).append(finding)
-    for path, file_findings in by_path.items():
+    for path, file_findings in grouped((finding.path, finding) for finding in findings).items():
         file_findings.sort(key=lambda f: (f.rule is not objects.UNREADABLE, f.line, f.column, f.rule.id))
         content = contents[path] if path in contents else text_of(Path(path))
         kept, allowed = apart_by_comments(file_findings, split(content)[0] if "k8sha" in content else [])
@@ -238,11 +234,8 @@ def _applied_together(manifests: Sequence[Manifest], broken: set[str]) -> Iterat
     if _are_distinct(manifests):
         yield manifests, not broken
         return
-    folders: dict[Path, list[Manifest]] = {}
-    for manifest in manifests:
-        folders.setdefault(Path(manifest.path).parent, []).append(manifest)
     broken_folders = {Path(path).parent for path in broken}
-    for folder, members in folders.items():
+    for folder, members in grouped((Path(manifest.path).parent, manifest) for manifest in manifests).items():
         if _are_distinct(members):
             yield members, folder not in broken_folders
         else:

@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.selectors import required_labels
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.lint import kinds
 from pytest_k8sha.rules.lint.custom_resources import MANIFEST_AUTOSCALERS, PASSIVE_RESOURCES, ManifestAutoscaler
 from pytest_k8sha.rules.lint.engine import structure
@@ -99,9 +100,7 @@ class ManifestSet:
             inventory.workloads = entry.add_workloads(inventory.workloads, objects)
             resolved = {id(workload.obj) for workload in inventory.workloads}
             self.foreign |= {obj["metadata"]["namespace"] for obj in objects if id(obj) not in resolved}
-        by_kind: dict[tuple[str, str], list[Object]] = {}
-        for manifest in self.manifests:
-            by_kind.setdefault((manifest.group, manifest.kind), []).append(manifest.data)
+        by_kind = grouped(((manifest.group, manifest.kind), manifest.data) for manifest in self.manifests)
         inventory.objects = lambda group, kind: by_kind.get((group, kind), [])
         inventory.pods = pods  # this assignment makes the inventory rebuild its indexes
 

@@ -13,20 +13,11 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.lint import renderers
+from pytest_k8sha.rules.lint import renderers, unrendered
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Release
 from pytest_k8sha.rules.lint.skipped import RELEASE_KINDS
-from pytest_k8sha.rules.lint.unrendered import (
-    CHART,
-    KIND,
-    Package,
-    joined,
-    kustomization_in,
-    parsed,
-    real_path,
-    text_of,
-)
+from pytest_k8sha.rules.lint.unrendered import CHART, KIND, Package, joined, kustomization_in, real_path, text_of
 
 MAX_RELEASES = 1000
 _CUSTOM_GROUP = re.compile(r"^apiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/", re.MULTILINE)
@@ -60,7 +51,7 @@ class Rendering:
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
         if kind not in self._parsed:
-            documents = (document for text in self._by_kind.get(kind, ()) for document in parsed(text)[0])
+            documents = (each for text in self._by_kind.get(kind, ()) for each in unrendered.parsed(text)[0])
             self._parsed[kind] = [document.root.plain() for document in documents]
         return self._parsed[kind]
 

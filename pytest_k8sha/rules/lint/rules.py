@@ -60,7 +60,7 @@ def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
         except NotEvaluated:  # there is no subject
             continue
     custom = grouped(((m.data["apiVersion"], m.kind), m.data) for m in applied.manifests if is_custom(m.data))
-    functions = functions_for(custom)
+    functions = functions_for(custom) if custom else []
     for system in systems() if custom else ():
         if system.built_in and not any(name.startswith(f"{system.package}.") for name in functions):
             continue  # importing the checks of all systems takes longer than linting most folders

@@ -25,8 +25,7 @@ def runs_in(program: SingletonProgram, container: Object) -> bool:
 
 def exemption(pod_spec: Object) -> str:
     """Why a pod must not have a second replica; empty if it may."""
-    containers = pod_spec.get("containers") or ()
-    images = {*map(program_of, containers)}
+    images = {*map(program_of, containers := pod_spec.get("containers") or ())}
     for program in SINGLETON_PROGRAMS:
         if program.image in images and any(runs_in(program, container) for container in containers):
             return f"{program.image} {program.subcommand}".strip() + " has no leader election, and must not run twice"

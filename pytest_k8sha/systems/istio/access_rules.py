@@ -8,15 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
-from pytest_k8sha.systems.istio.mesh_objects import (
-    NEVER_MATCHES,
-    REFUSED,
-    SECURITY,
-    is_enforced,
-    mesh_of,
-    namespace_of,
-    spec_of,
-)
+from pytest_k8sha.systems.istio import mesh_objects
+from pytest_k8sha.systems.istio.mesh_objects import NEVER_MATCHES, REFUSED, SECURITY, mesh_of, namespace_of, spec_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
@@ -50,7 +43,7 @@ def authorization_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
         message, remedy = f"a {action} policy without rules matches no request", "to match all, write rules: [{}]"
         yield REFUSED.failed("no-rules", at / "action", message, remedy)
     has_target = spec.keys() & {"selector", "targetRef", "targetRefs"}
-    allows_all = action == "ALLOW" and {} in rules and is_enforced(obj)
+    allows_all = action == "ALLOW" and {} in rules and mesh_objects.is_enforced(obj)
     if allows_all and not has_target and namespace_of(obj) in mesh.root_namespaces:
         message = "its empty rule allows every request in the whole mesh, so no other ALLOW policy restricts anything"
         remedy = "give each workload an ALLOW policy for its callers, and then delete this one"
@@ -129,7 +122,7 @@ def _operation(operation: Object, action: str, at: FieldPath) -> Iterator[Findin
 def request_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
     mesh, namespace, selector = mesh_of(scope), namespace_of(obj), selector_of(obj)
     yield from _selects_nothing(obj, mesh)
-    for policy in filter(is_enforced, scope.anywhere(SECURITY, "AuthorizationPolicy")):
+    for policy in filter(mesh_objects.is_enforced, scope.anywhere(SECURITY, "AuthorizationPolicy")):
         namespaces = {namespace, namespace_of(policy)}
         is_disjoint = any(selector.get(key, value) != value for key, value in selector_of(policy).items())
         may_apply = (len(namespaces) == 1 or namespaces & mesh.root_namespaces) and not is_disjoint

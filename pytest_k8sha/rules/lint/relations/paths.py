@@ -43,22 +43,18 @@ def _found(root: _Found, path: str) -> Iterator[_Found]:
     for steps in alternatives(path):
         fields = [root]
         for step in steps:
-            parents, fields = fields, []
-            for parent in parents:
-                value = parent[0]
-                if step[0] == "[":
-                    fields += _items(parent, step[1:-1])
-                elif isinstance(value, dict) and (child := value.get(key := step.strip("'"))) is not None:
-                    fields.append((child, (*parent[1], key), value))
-            if not fields:
+            if not (fields := [child for parent in fields for child in _children(parent, step)]):
                 break
         yield from fields
 
 
-def _items(parent: _Found, condition: str) -> list[_Found]:
+def _children(parent: _Found, step: str) -> list[_Found]:
     value, at, _ = parent
+    if step[0] != "[":
+        key = step.strip("'")
+        return [(value[key], (*at, key), value)] if isinstance(value, dict) and value.get(key) is not None else []
     items = [(item, (*at, index), {}) for index, item in enumerate(value)] if isinstance(value, list) else [parent]
-    if condition.startswith("--"):
+    if (condition := step[1:-1]).startswith("--"):
         flags = ((str(item).partition("="), location) for item, location, _ in items)
         return [(text, location, {}) for (flag, _, text), location in flags if flag == condition]
     return [item for item in items if _holds(item, condition)] if condition else items
