@@ -11,7 +11,7 @@ from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 _STEP = re.compile(r"\[[^\]]*\]|'[^']*'|[^.\[']+")
 
-_Found = tuple[Any, tuple[str | int, ...], Mapping[str, Any]]
+_Match = tuple[Any, tuple[str | int, ...], Mapping[str, Any]]
 """Like `Field`, with the steps from the root. Most paths lead nowhere, and a `FieldPath` for each step is slow."""
 
 
@@ -34,12 +34,12 @@ def alternatives(path: str) -> list[list[str]]:
 
 def find(root: Field, path: str) -> Iterator[Field]:
     """Yields the fields below ``root`` that have a value. A field of another type than the path expects has none."""
-    for value, steps, siblings in _found((root.value, (), root.siblings), path):
+    for value, steps, siblings in _matches((root.value, (), root.siblings), path):
         at = FieldPath(root.at.obj, root.at.path + steps, root.at.container) if steps else root.at
         yield Field(value, at, siblings)
 
 
-def _found(root: _Found, path: str) -> Iterator[_Found]:
+def _matches(root: _Match, path: str) -> Iterator[_Match]:
     for steps in alternatives(path):
         fields = [root]
         for step in steps:
@@ -48,7 +48,7 @@ def _found(root: _Found, path: str) -> Iterator[_Found]:
         yield from fields
 
 
-def _children(parent: _Found, step: str) -> list[_Found]:
+def _children(parent: _Match, step: str) -> list[_Match]:
     value, at, _ = parent
     if step[0] != "[":
         key = step.strip("'")
@@ -60,10 +60,10 @@ def _children(parent: _Found, step: str) -> list[_Found]:
     return [item for item in items if _holds(item, condition)] if condition else items
 
 
-def _holds(item: _Found, condition: str) -> bool:
+def _holds(item: _Match, condition: str) -> bool:
     if condition.startswith("!"):
         return not _holds(item, condition[1:])
     path, has_value, expected = condition.partition("=")
     if has_value:
-        return any(str(value).lower() == expected.lower() for value, _, _ in _found(item, f"{path}[]"))
-    return any(value for value, _, _ in _found(item, path))
+        return any(str(value).lower() == expected.lower() for value, _, _ in _matches(item, f"{path}[]"))
+    return any(value for value, _, _ in _matches(item, path))
