@@ -30,11 +30,11 @@ spec:
 PROGRAM = """
 import json
 from pathlib import Path
+from ci.check_index import generate
 from pytest_k8sha.rules import check_index
 
 # What ci/docs does, for a folder of suites that has only the new check.
-check_index.bundled = lambda _: Path("suites")
-entries = json.loads(check_index.PATH.read_text()) + json.loads(check_index.generate())
+entries = json.loads(check_index.PATH.read_text()) + json.loads(generate(Path("project"), Path("suites")))
 check_index.PATH = Path("index.json")
 check_index.PATH.write_text(json.dumps(entries))
 
@@ -55,12 +55,11 @@ print(json.dumps({
 def test_the_manuals_example_needs_only_its_file_and_its_line_in_the_suites(tmp_path):
     manual = (ROOT / "docs/architecture.md").read_text().partition("## Adding a check")[2]
     source = manual.partition("```python\n")[2].partition("```")[0]
-    (tmp_path / "history.py").write_text(source.replace("controllerrevisions.apps", "widgets.example.com"))
+    (tmp_path / "project/rules").mkdir(parents=True)
+    source = source.replace("controllerrevisions.apps", "widgets.example.com")
+    (tmp_path / "project/rules/history.py").write_text(source)
     (tmp_path / "suites").mkdir()
-    (tmp_path / "suites/test_history.py").write_text(
-        "import history\n"
-        "from pytest_k8sha.rules.catalogue import include\ntest_history = include(history.check_history)"
-    )
+    (tmp_path / "suites/test_history.py").write_text('test_history = bundled_test("AVL-WRK-900")')
     (tmp_path / "web.yaml").write_text(DEPLOYMENT)
     env = {**os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), str(tmp_path)])}
 
