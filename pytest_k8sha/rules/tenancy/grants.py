@@ -218,15 +218,10 @@ def tell(reader: Reader, findings: Iterable[Finding], personas: Iterable[Persona
         _report_binding(reader, binding, subject, finding)
     if len(grants) > MAX_FINDINGS:
         reader.missing.append(f"{SECTION}: {len(grants) - MAX_FINDINGS} more grants")
-    affected = [persona for persona in personas if any(_involves(finding, persona) for finding in listed)]
-    if affected:
+    refs = {ref for finding in listed if finding.object for ref in (finding.object, *finding.related)}
+    subjects = "\n".join(finding.subject for finding in listed if finding.object is None)  # of a user's check
+    if affected := [p for p in personas if p.user in subjects or {p.ref, ObjectRef.for_name(p.user, "User")} & refs]:
         _report_personas(reader, affected[:MAX_FINDINGS])
-
-
-def _involves(finding: Finding, persona: Persona) -> bool:
-    if finding.object is None:  # a user's check can only name the persona in its subject
-        return persona.user in finding.subject
-    return not {persona.ref, ObjectRef.for_name(persona.user, "User")}.isdisjoint((finding.object, *finding.related))
 
 
 def _report_binding(reader: Reader, ref: ObjectRef, subject: ObjectRef, finding: Finding) -> None:

@@ -56,7 +56,9 @@ class Topology:
         self._matching: dict[str, frozenset[str]] = {}
         self._domains: dict[tuple[str, tuple[frozenset[str], ...]], set[str]] = {}
         self._zone_keys: dict[str, bool] = {}
-        self.groups = cache(self._groups)
+        self.groups, self._intersection = cache(self._groups), cache(frozenset[str].intersection)
+        self._labelled = cache(lambda key: frozenset(inventory.domains_by_node(key)))
+        self._ready = cache(lambda: frozenset(node["metadata"]["name"] for node in inventory.nodes))
         self.harmless: set[Hashable] = set()
         """The cases in which `Scheduling` found no obstacle."""
 
@@ -101,17 +103,17 @@ class Topology:
 
     def usable(self, spec: Object, volumes: list[Volume]) -> frozenset[str]:
         """The ready, schedulable nodes that accept a pod spec and can mount the volumes."""
-        nodes = self.matching(spec).difference(node["metadata"]["name"] for node in self.inventory.resting)
-        assigned = [{spec["nodeName"]}] if spec.get("nodeName") else []
-        return nodes.intersection(*assigned, *(self.matching(volume.affinity, taints=False) for volume in volumes))
+        assigned = [frozenset({spec["nodeName"]})] if spec.get("nodeName") else []
+        mounting = (self.matching(volume.affinity, taints=False) for volume in volumes)
+        return self._intersection(self.matching(spec), self._ready(), *assigned, *mounting)
 
     def eligible(self, spec: Object, term: Term, terms: list[Term]) -> frozenset[str]:
         """The nodes whose pods one of a pod's required ``terms`` counts (``calPreFilterState``)."""
         if not term.is_constraint:
-            return frozenset(self.inventory.domains_by_node(term.key))
+            return self._labelled(term.key)
         spec = {"tolerations": spec.get("tolerations")} if term.obj.get("nodeAffinityPolicy") == "Ignore" else spec
         nodes = self.usable(spec, []) if term.honors else self.matching(spec, taints=False)
-        return nodes.intersection(*(self.inventory.domains_by_node(t.key) for t in terms if t.is_constraint))
+        return self._intersection(nodes, *(self._labelled(t.key) for t in terms if t.is_constraint))
 
     def _groups(self, keys: tuple[str, ...], sets: tuple[frozenset[str], ...]) -> dict[Hashable, list[str]]:
         """The names of the nodes, grouped by their values of the ``keys`` and by the ``sets`` that they are in."""

@@ -38,12 +38,13 @@ class Placement:
         self._inventory, self._lookup = inventory, lookup
         self._new_nodes, self._topology = NewNodes(inventory), Topology(inventory)
         self._nodes = {node["metadata"]["name"]: node for node in (*inventory.nodes, *inventory.resting)}
-        self._schedulable = {node["metadata"]["name"] for node in inventory.nodes}
+        self._schedulable = frozenset(node["metadata"]["name"] for node in inventory.nodes)
         self._by_label: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
         for name, node in self._nodes.items():
             for label in (*labels_of(node).items(), (node_affinity.NODE_NAME, name)):
                 self._by_label[label].add(name)
-        self._searches: dict[str, set[str]] = {}
+        self._searches: dict[str, frozenset[str]] = {}
+        self._intersection = cache(frozenset[str].intersection)
         self._free, self._moving, self._room = cache(self._unused), cache(self._movable), cache(self._search_room)
 
     def matching(self, pod: NextPod) -> Iterator[Finding]:
@@ -78,7 +79,7 @@ class Placement:
             if not candidates or (len(candidates) == 1 and candidates <= current):
                 continue
             result, needed = pod.passed("another node has room for a replica"), self._needs(spec, pod.namespace)
-            fitting, crowded = self._room(frozenset(candidates), priority, **needed)
+            fitting, crowded = self._room(candidates, priority, **needed)
             if len(fitting) < 2 and fitting <= current:
                 scarce = {r for r, value in needed.items() if any(free[n][r] < value for n in candidates)}
                 requests = pod_resources.requests(spec)
@@ -103,7 +104,7 @@ class Placement:
         priority = self._priority(pod)
         for spec, volumes, _ in self._replicas(pod) if pod.spec.get("schedulerName") in DEFAULT_SCHEDULERS else ():
             candidates = self._candidates(pod, spec, volumes)
-            fitting, _ = self._room(frozenset(candidates), priority, **self._needs(spec, pod.namespace))
+            fitting, _ = self._room(candidates, priority, **self._needs(spec, pod.namespace))
             if candidates and not fitting:
                 text = "no matching node has room for an extra pod"
                 if resizing := self._new_nodes.resizing(candidates):
@@ -152,16 +153,16 @@ class Placement:
         selectors = (value_at(self._lookup.volume_of(c, pod.namespace), "spec.nodeAffinity.required") for c in claims)
         return [node_affinity.requiring(selector) for selector in selectors if selector]
 
-    def _candidates(self, pod: NextPod, spec: Object, volumes: list[Object]) -> set[str]:
+    def _candidates(self, pod: NextPod, spec: Object, volumes: list[Object]) -> frozenset[str]:
         if spec.get("nodeName"):
-            return {spec["nodeName"]} & self._selected(spec)
+            return self._selected(spec) & {spec["nodeName"]}
         tolerations = spec.get("tolerations") or []
         if (key := repr(tolerations)) not in self._searches:
-            self._searches[key] = {name for name, node in self._nodes.items() if admits(node, tolerations)}
+            self._searches[key] = frozenset(name for name, node in self._nodes.items() if admits(node, tolerations))
         sets = [self._searches[key], *map(self._selected, [spec, *volumes])]
-        return set.intersection(*sorted([*sets, self._schedulable] if pod.workload.scalable else sets, key=len))
+        return self._intersection(*sorted([*sets, self._schedulable] if pod.workload.scalable else sets, key=len))
 
-    def _selected(self, spec: Object) -> set[str]:
+    def _selected(self, spec: Object) -> frozenset[str]:
         key = repr((spec.get("nodeSelector"), value_at(spec, "affinity.nodeAffinity")))
         if key not in self._searches:
             names: set[str] = set()
@@ -172,7 +173,7 @@ class Placement:
                     if rule["operator"] == "In"
                 ]
                 names |= set.intersection(*listed) if listed else set(self._nodes)
-            self._searches[key] = {name for name in names if node_affinity.matches(spec, self._nodes[name])}
+            self._searches[key] = frozenset(name for name in names if node_affinity.matches(spec, self._nodes[name]))
         return self._searches[key]
 
     def _mismatch(self, spec: Object, volumes: list[Object]) -> tuple[str, str, str]:
@@ -190,7 +191,7 @@ class Placement:
                 "add a node in the zone of the volume, or bring back the node of a local volume; otherwise restore the "
                 "data to a new claim. Do not put the label on another node: that does not move the data"
             )
-            if volumes and all(reached := [*map(self._selected, volumes)]) and not set.intersection(*reached):
+            if volumes and all(reached := [*map(self._selected, volumes)]) and not self._intersection(*reached):
                 remedy = "copy the data to new claims in one zone, using volumeBindingMode: WaitForFirstConsumer"
             return "volume-affinity", f"no matching node reaches its volumes ({selector})", remedy
         if not (names := names & self._schedulable):
