@@ -261,17 +261,14 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         new kind is not served in time.
         """
         caller = Path(sys._getframe(1).f_code.co_filename).parent  # noqa: SLF001 - relative paths start at the caller's file
-
-        def release_namespace() -> str:
-            return namespace or self._default_namespace()
-
+        release_namespace = partial(self._default_namespace, namespace)
         objects = read(
             manifests, folders=[caller, Path.cwd()], namespace=release_namespace, values=values, client=self.client
         )
         return self._apply(replaced(objects, images) if images else objects, namespace)
 
-    def _default_namespace(self) -> str:
-        return self.namespace if self.test_namespace else "default"
+    def _default_namespace(self, explicit: str) -> str:
+        return explicit or (self.namespace if self.test_namespace else "default")
 
     def _apply(self, manifests: list[dict[str, Any]], namespace: str) -> list[Object]:
         self.node_images.load_named(manifests)
@@ -282,9 +279,8 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             except NotEvaluated:
                 self.await_kinds(self._definitions_of(manifest))
                 target = self.client.resource(manifest["apiVersion"], manifest["kind"])
-            object_namespace = (manifest["metadata"].get("namespace") or namespace) if target.kind.namespaced else ""
-            if target.kind.namespaced and not object_namespace:
-                object_namespace = self._default_namespace()
+            explicit = manifest["metadata"].get("namespace") or namespace
+            object_namespace = self._default_namespace(explicit) if target.kind.namespaced else ""
             applied.append(target.apply(manifest, object_namespace))
             if object_namespace and self.note_namespace:
                 self.note_namespace(object_namespace)

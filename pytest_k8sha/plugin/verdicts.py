@@ -171,7 +171,7 @@ class Verdicts:
                 "reason": reason,
                 "duration": round(case.duration, 6),
                 "started": case.started,
-                **_findings(case, whole=self.session.options.filtered),
+                **_findings(case, all_passed=self.session.options.filtered),
                 **({"unfinished": case.judge.unfinished(error)} if case.judged and verdict is Verdict.FAILED else {}),
             }
         )
@@ -376,29 +376,23 @@ def _plain_verdict(report: pytest.TestReport, error: BaseException | None) -> tu
 
 def _kept(case: Case, findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Returns the findings that the record stores."""
-    kept = []
-    passed = not_passed = workloads = 0
+    kept, passed, not_passed, workloads = [], itertools.count(1), itertools.count(1), itertools.count(1)
     trial = case.spec is not None and (case.spec.impact is Impact.DISRUPT or case.spec.suite == "restore")
     for finding in findings:
         has_passed = finding["verdict"] == Verdict.PASSED
         if has_passed and trial and finding.get("object", {}).get("kind") in {"Deployment", "StatefulSet"}:
-            workloads += 1  # each is the proof for a cell of the table of service by fault
-            fits = workloads <= OTHERS_KEPT
-        elif has_passed:
-            passed += 1
-            fits = passed <= PASSED_KEPT
+            fits = next(workloads) <= OTHERS_KEPT  # each is the proof for a cell of the table of service by fault
         else:
-            not_passed += 1
-            fits = not_passed <= OTHERS_KEPT
+            fits = next(passed) <= PASSED_KEPT if has_passed else next(not_passed) <= OTHERS_KEPT
         if fits:
             kept.append(finding)
     return kept
 
 
-def _findings(case: Case, *, whole: bool) -> dict[str, Any]:
-    """Unless ``whole``, omits passed findings that `_kept` would drop anyway."""
+def _findings(case: Case, *, all_passed: bool) -> dict[str, Any]:
+    """Unless ``all_passed``, omits passed findings that `_kept` would drop anyway."""
     count, findings = case.judge.count(), case.judge.findings
-    if not whole and case.spec and case.spec.impact is Impact.OBSERVE and case.spec.suite != "restore":
+    if not all_passed and case.spec and case.spec.impact is Impact.OBSERVE and case.spec.suite != "restore":
         passed = itertools.count(1)
         findings = [f for f in findings if f.verdict is not Verdict.PASSED or next(passed) <= PASSED_KEPT]
     return {

@@ -120,7 +120,7 @@ def test_modules_stay_small() -> None:
 
 def test_only_the_client_sends_requests() -> None:
     """The connection pools for Kubernetes are created in one module, and used in one other."""
-    for word, module in (("pool_manager", "connection"), (".pools.", "client")):
+    for word, module in (("pool_manager", "connection"), ("connection.route", "client")):
         users = [str(p.relative_to(PACKAGE)) for p in MODULES if word in p.read_text()]
         assert users == [f"clusters/kube/{module}.py"]
 

@@ -38,8 +38,7 @@ __tracebackhide__ = True  # pytest shows the line of the test, and not what it c
 
 
 CONNECT_TIMEOUT = 5.0
-
-_CONTENT_TYPES = {"PATCH": "application/merge-patch+json"}
+_JSON = "application/json"
 
 
 class _Lease:
@@ -98,8 +97,8 @@ class Client:
         return self._ready()[0].api_client
 
     def _connect(self) -> Connection:
-        made = self._make.connection() if isinstance(self._make, Connector) else self._make()
-        connection = made if isinstance(made, Connection) else Connection.of(made)
+        created = self._make.connection() if isinstance(self._make, Connector) else self._make()
+        connection = created if isinstance(created, Connection) else Connection.of(created)
         if connection.host.startswith("https:"):  # loading the system's certificates is slow
             tls.pooled(connection.pools.connection_pool_kw)
             if not connection.verify:
@@ -297,8 +296,8 @@ class Client:
     def _derive(self, make: _Make, headers: Mapping[str, str] | None, *, who: str) -> Client:
         return Client(make, guard=self.guard, private=self._private, headers=headers, who=who, discovery=self.discovery)
 
-    def _with_credentials(self, who: str, **credentials: str) -> Client:
-        return self._derive(lambda: self._lease.connection.with_credentials(**credentials), None, who=who)
+    def _with_credentials(self, identity: str, **credentials: str) -> Client:
+        return self._derive(lambda: self._lease.connection.with_credentials(**credentials), None, who=identity)
 
     def look(self, namespace: str) -> Mapping[str, Any] | None:
         """Returns a namespace; None if it does not exist or may not be read.
@@ -325,18 +324,18 @@ class Client:
         connection, credential = self._ready()
         sent = self._encoded_headers.copy()
         authorization = {"Authorization": credential.authorization} if credential.authorization else {}
-        for name, value in {"Accept": "application/json", **authorization, **(headers or {})}.items():
+        for name, value in {"Accept": _JSON, **authorization, **(headers or {})}.items():
             sent[name] = _in_utf8(value)
         data = None
         if body is not None:
-            sent["Content-Type"] = content_type or _CONTENT_TYPES.get(method, "application/json")
+            sent["Content-Type"] = content_type or ("application/merge-patch+json" if method == "PATCH" else _JSON)
             data = body if isinstance(body, bytes) else json.dumps(body).encode()
         pairs = [(k, str(v).lower() if isinstance(v, bool) else v) for k, v in (query or {}).items() if v is not None]
-        url = f"{connection.host.rstrip('/')}{path}" + (f"?{urlencode(pairs, doseq=True)}" if pairs else "")
         try:
-            response = connection.pools.urlopen(
+            pool, prefix = connection.route
+            response = pool.urlopen(
                 method.upper(),
-                url,
+                prefix + path + (f"?{urlencode(pairs, doseq=True)}" if pairs else ""),
                 body=data,
                 headers=sent,
                 timeout=urllib3.Timeout(connect=min(CONNECT_TIMEOUT, timeout), read=timeout),
@@ -358,17 +357,17 @@ def _in_utf8(value: str) -> str:
 
 def _transport(error: Exception, method: str, path: str) -> TransportError:
     """Classifies a urllib3 or socket error as a kind of `TransportError`."""
-    known, text = urllib3.exceptions, str(error)
+    errors, text = urllib3.exceptions, str(error)
     cause = error.args[-1] if error.args else None
     kind = "other"
-    if isinstance(error, (known.SSLError, ssl.SSLError)):
+    if isinstance(error, (errors.SSLError, ssl.SSLError)):
         kind = "tls"
-    elif isinstance(error, (known.NewConnectionError, ConnectionRefusedError)):
+    elif isinstance(error, (errors.NewConnectionError, ConnectionRefusedError)):
         kind = "refused"  # before the time-outs: urllib3 derives this error from theirs
-    elif isinstance(error, (known.ConnectTimeoutError, known.ReadTimeoutError, TimeoutError)):
+    elif isinstance(error, (errors.ConnectTimeoutError, errors.ReadTimeoutError, TimeoutError)):
         kind = "timeout"
-    elif isinstance(error, known.IncompleteRead) or "IncompleteRead" in text:
+    elif isinstance(error, errors.IncompleteRead) or "IncompleteRead" in text:
         kind = "truncated"
-    elif isinstance(error, (known.ProtocolError, ConnectionError)) or isinstance(cause, ConnectionError):
+    elif isinstance(error, (errors.ProtocolError, ConnectionError)) or isinstance(cause, ConnectionError):
         kind = "reset"
     return TransportError(kind, method=method, path=path, cause=text)

@@ -24,8 +24,8 @@ def proxy_of(url: str, explicit: str = "") -> str:
 
 def _is_excepted(host: str, port: int, exceptions: str) -> bool:
     """Whether ``NO_PROXY`` has the host, or it is this machine."""
-    entries = [entry.strip().lower() for entry in exceptions.split(",")]
-    return host == "localhost" or _is_loopback(host) or any(_matches(entry, host, port) for entry in entries if entry)
+    entries = [entry.strip().lower() for entry in (*exceptions.split(","), "127.0.0.0/8", "::1")]
+    return host == "localhost" or any(_matches(entry, host, port) for entry in entries if entry)
 
 
 def _matches(entry: str, host: str, port: int) -> bool:
@@ -41,10 +41,3 @@ def _matches(entry: str, host: str, port: int) -> bool:
     except ValueError:
         domain = entry.removeprefix("*")
         return host == domain or host.endswith(f".{domain.removeprefix('.')}")
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError
@@ -153,11 +154,8 @@ class Resource:
         if dry_run:
             options["dryRun"] = ["All"]  # the server ignores the query if there is a body
         query = {"dryRun": "All"} if dry_run else None
-        try:
+        with ApiError.suppress(404) if missing_ok else nullcontext():
             self.client.request("DELETE", self.kind.path(namespace, name), query=query, body=options)
-        except ApiError as error:
-            if not missing_ok or error.status != 404:
-                raise
 
     def watch(
         self, namespace: str = "", *, labels: str | None = None, fields: str | None = None, timeout: float = 30.0

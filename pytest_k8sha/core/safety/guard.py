@@ -205,12 +205,10 @@ class Guard:
             self.observer.answered(method, path, answer)
         if method == "POST" and not target.subresource and isinstance(answer, dict):
             ref = ObjectRef.of(answer)
-            with self._lock:
-                if target.resource == "namespaces" and not target.group:
-                    self.namespaces.add(ref.name)
-                    self._foreign.discard(ref.name)
-                elif not target.namespace:
-                    self.own.add((target.group, target.resource, ref.name))
+            if target.resource == "namespaces" and not target.group:
+                self.claim(ref.name)
+            elif not target.namespace:
+                self.own.add((target.group, target.resource, ref.name))
         if ticket.entry and self.journal and isinstance(answer, dict):
             meta = answer.get("metadata", {})
             created = {"object": meta.get("uid", "")}

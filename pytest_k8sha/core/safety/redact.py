@@ -110,9 +110,6 @@ class _Known:
         ]
         return mask_spans(text, spans)
 
-    def within(self, text: str) -> bool:
-        return self.masked(text) != text
-
 
 class Redactor:
     """Replaces secrets by ``[redacted]``. Known values may be added at any time, from any thread."""
@@ -165,7 +162,7 @@ class Redactor:
             before, value = value, secrets.masked(value)
             if value == before:
                 return value
-        return MASK if secrets.within(value) else value  # the rest and the mask form a secret together, again and again
+        return value if secrets.masked(value) == value else MASK  # the rest and the mask keep forming a secret
 
     def _value(self, value: Any, *, in_secret: bool) -> Any:
         if isinstance(value, str):
@@ -181,7 +178,7 @@ class Redactor:
             ]
         if value is None or isinstance(value, bool):
             return value
-        return MASK if self._known.within(str(value)) else value
+        return value if self._known.masked(str(value)) == str(value) else MASK
 
     def _object(self, value: dict[str, Any], *, in_secret: bool) -> dict[str, Any]:
         # The items of a SecretList carry no kind of their own.

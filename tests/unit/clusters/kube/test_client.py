@@ -308,3 +308,10 @@ def test_unusual_json_is_read_exactly(body: dict[str, Any], tmp_path: Path) -> N
     """orjson rejects half a surrogate pair, and rounds the large integer of a proxied service."""
     with server(respond("200 OK", body)) as (url, _):
         assert client(url, tmp_path).get("/version") == body
+
+
+def test_the_path_of_the_server_is_kept(tmp_path: Path) -> None:
+    """A gateway can serve each cluster below a path of its own."""
+    with server(respond("200 OK", {})) as (url, heads):
+        client(f"{url}/clusters/east/", tmp_path).get("/api/v1/pods", limit=1)
+    assert heads[0].startswith(b"GET /clusters/east/api/v1/pods?limit=1 HTTP/1.1\r\n")
