@@ -315,3 +315,13 @@ def test_the_path_of_the_server_is_kept(tmp_path: Path) -> None:
     with server(respond("200 OK", {})) as (url, heads):
         client(f"{url}/clusters/east/", tmp_path).get("/api/v1/pods", limit=1)
     assert heads[0].startswith(b"GET /clusters/east/api/v1/pods?limit=1 HTTP/1.1\r\n")
+
+
+def test_a_websocket_is_opened_with_the_credentials_of_its_identity(tmp_path: Path) -> None:
+    """Exec and port-forward build the client of the package kubernetes on demand."""
+    with server(respond("403 Forbidden", {"reason": "Forbidden"})) as (url, heads):
+        administrator = client(url, tmp_path)
+        for identity in (administrator, administrator.with_token("other-token", who="x")):
+            with pytest.raises(ApiError, match="Forbidden"):
+                identity.socket("/api/v1/namespaces/a/pods/p/exec", query={"command": ["true"]}, timeout=5)
+    assert [re.findall(rb"Bearer (\S+)", head) for head in heads] == [[b"secret-token"], [b"other-token"]]
