@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import yaml
 
@@ -37,9 +37,9 @@ class ClusterScope(Scope):
     has_peers = False
 
 
-def is_enforced(obj: Object) -> bool:
+def is_enforced(obj: Mapping[str, Any]) -> bool:
     dry_run = str(annotations_of(obj).get("istio.io/dry-run")).lower() in {"true", "t", "1"}
-    return not dry_run and spec_of(obj).get("action") != "AUDIT"
+    return not dry_run and (obj.get("spec") or {}).get("action") != "AUDIT"
 
 
 def spec_of(obj: Object) -> Object:

@@ -50,7 +50,7 @@ def test_plain_manifests_import_no_parser_and_no_rules_of_other_kinds() -> None:
 
 def test_a_custom_resource_imports_only_the_checks_of_its_own_system(tmp_path: Path) -> None:
     (tmp_path / "web.yaml").write_text(PLAIN + CUSTOM)
-    command = [sys.executable, "-c", COMMAND, "lint", "--format", "json", tmp_path]
+    command = [sys.executable, "-c", COMMAND, "lint", "--format", "json", str(tmp_path)]
     output = subprocess.run(command, text=True, capture_output=True, check=False, cwd=tmp_path)
     modules = {*output.stderr.split()}
     systems = {name.split(".")[2] for name in modules if name.endswith(".checks")}
