@@ -72,12 +72,12 @@ class PatchRehearsal:
     """Each `run` has a new copy. The cluster itself is only read. ``earlier`` has run scenarios on the cluster."""
 
     def __init__(self, cluster: Cluster, journal: Journal, earlier: sweep.Sweep | None = None) -> None:
-        self._cluster, self._journal, self._source = cluster, journal, rehearsal.source_of(cluster)
+        self._cluster, self._journal, self._earlier = cluster, journal, earlier
+        self._source = rehearsal.source_of(cluster, earlier.source.snapshot if earlier else None)
         for resource in WORKLOADS.keys() & self._source.objects.keys():  # to track managers slows every rollout
             self._source.objects[resource] = [
                 {**obj, "metadata": {**obj["metadata"], "managedFields": None}} for obj in self._source[resource]
             ]
-        self._earlier = earlier
         self._before: list[Outcome] = []
 
     def run(self, trials: Sequence[Trial], inspect: Callable[[Cluster], T]) -> T:

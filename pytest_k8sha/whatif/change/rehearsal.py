@@ -71,9 +71,9 @@ def rehearse(
     return result
 
 
-def source_of(cluster: Cluster) -> ClusterSnapshot:
-    """Returns the snapshot from which a copy that accepts changes starts."""
-    source = reader.read(cluster.snapshot, cluster.name)
+def source_of(cluster: Cluster, snapshot: ClusterSnapshot | None = None) -> ClusterSnapshot:
+    """Returns the snapshot from which a copy that accepts changes starts. Reads it, unless one is given."""
+    source = snapshot or reader.read(cluster.snapshot, cluster.name)
     objects = {name: [with_valid_data(without_delay(obj)) for obj in items] for name, items in source.objects.items()}
     return replace(source, objects=objects)
 
