@@ -6,6 +6,9 @@ imports no client, no YAML and no HTTP.
 
 from __future__ import annotations
 
+import ast
+from importlib import import_module
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import _compat
@@ -36,40 +39,31 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.tenant import Persona as Persona
     from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
 
-_EXPORTS = {
-    "Cause": "pytest_k8sha.rules.catalogue",
-    "Cluster": "pytest_k8sha.clusters.cluster",
-    "Finding": "pytest_k8sha.core.finding",
-    "Fleet": "pytest_k8sha.clusters.fleet",
-    "Impact": "pytest_k8sha.core.model",
-    "Inconclusive": "pytest_k8sha.core.errors",
-    "Judge": "pytest_k8sha.rules.judge",
-    "K8shaError": "pytest_k8sha.core.errors",
-    "NotEvaluated": "pytest_k8sha.core.errors",
-    "ObjectRef": "pytest_k8sha.core.model",
-    "Persona": "pytest_k8sha.rules.tenancy.tenant",
-    "Severity": "pytest_k8sha.core.model",
-    "Target": "pytest_k8sha.faults.probes.target",
-    "Tenant": "pytest_k8sha.rules.tenancy.tenant",
-    "Verdict": "pytest_k8sha.core.model",
-    "apiread": "pytest_k8sha.faults.probes.api",
-    "apiwrite": "pytest_k8sha.faults.probes.api",
-    "availability": "pytest_k8sha.faults.probes.availability",
-    "check": "pytest_k8sha.rules.catalogue",
-    "expect_denied": "pytest_k8sha.rules.denial",
-    "inside": "pytest_k8sha.faults.probes.pod_target",
-    "nonce": "pytest_k8sha.core.model",
-}
 
+def _exports(file: str) -> dict[str, tuple[str, str]]:
+    """Returns the module and name of each export, from a file's block for type checkers."""
+    statements = ast.parse(Path(file).read_text(encoding="utf-8")).body
+    block = next(statement.body for statement in statements if isinstance(statement, ast.If))
+    imported, exports = {}, {}
+    for statement in block:
+        if isinstance(statement, ast.ImportFrom):
+            for alias in statement.names:
+                imported[alias.name] = str(statement.module), alias.name
+                if alias.asname:
+                    exports[alias.asname] = imported[alias.name]
+        elif isinstance(statement, ast.Assign):
+            exports[ast.unparse(statement.targets[0])] = imported[ast.unparse(statement.value)]
+    return exports
+
+
+_EXPORTS = _exports(__file__)
 __all__ = sorted(_EXPORTS)
 
 
 def __getattr__(name: str) -> Any:
     if name not in _EXPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from importlib import import_module
-
-    return getattr(import_module(_EXPORTS[name]), name)
+    return getattr(import_module(_EXPORTS[name][0]), name)
 
 
 def __dir__() -> list[str]:

@@ -5,13 +5,12 @@ Names are imported on first use, so that declaring a system imports no Kubernete
 
 from __future__ import annotations
 
-import ast
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha import _exports
 from pytest_k8sha.core.registry import Lazy as Lazy
 from pytest_k8sha.core.registry import ReadRule as ReadRule
 from pytest_k8sha.core.registry import System as System
@@ -236,24 +235,8 @@ class StorageSystem:
     """A URL scheme, such as ``s3``, and the function that opens a store of nightly records with that scheme."""
 
 
-def _exports() -> dict[str, tuple[str, str]]:
-    """Returns the module and name of each export, from this file's block for type checkers."""
-    statements = ast.parse(Path(__file__).read_text(encoding="utf-8")).body
-    block = next(statement.body for statement in statements if isinstance(statement, ast.If))
-    imported, exports = {}, {}
-    for statement in block:
-        if isinstance(statement, ast.ImportFrom):
-            for alias in statement.names:
-                imported[alias.name] = str(statement.module), alias.name
-                if alias.asname:
-                    exports[alias.asname] = imported[alias.name]
-        elif isinstance(statement, ast.Assign):
-            exports[ast.unparse(statement.targets[0])] = imported[ast.unparse(statement.value)]
-    return exports
-
-
 if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspelled name
-    _EXPORTS = _exports()
+    _EXPORTS = _exports(__file__)
 
     _DEFINED = (AddOn, DatabaseSystem, FailoverTool, IngressSystem, Lazy, ReadRule, StorageSystem, System)
 

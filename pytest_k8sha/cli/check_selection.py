@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.registry import has_third_party_systems
 from pytest_k8sha.core.settings import bundled
 
 
@@ -23,8 +24,6 @@ class Selection:
     @property
     def built_in(self) -> bool:
         """Whether the run has no check of a user or of a third-party system."""
-        from pytest_k8sha.core.registry import has_third_party_systems
-
         return self.bundled and not has_third_party_systems()
 
     @property

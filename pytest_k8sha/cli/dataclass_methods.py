@@ -7,7 +7,6 @@ take. Only the command ``k8sha`` changes that, because it owns its process. The 
 from __future__ import annotations
 
 import dataclasses
-import sys
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -37,8 +36,7 @@ class _Method:
 
 def defer() -> None:
     """Applies to the dataclasses that are defined from now on."""
-    create = vars(dataclasses).get("_create_fn")
-    if create is None or sys.version_info >= (3, 13):
+    if (create := vars(dataclasses).get("_create_fn")) is None:  # Python 3.13 or newer
         return
 
     def create_later(name: str, *args: Any, **kwargs: Any) -> Any:

@@ -8,10 +8,12 @@ import sys
 import tempfile
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
+from pytest_k8sha.core import clock, registry
 from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.core.settings import Settings, bundled
 
@@ -58,8 +60,6 @@ def exit_code(pytest_code: int, model: ReportModel | None, *, interrupted: bool 
 
 def default_workers(clusters: int) -> str | None:
     """Returns the number of workers: one per cluster, limited by the cores. None if one process is enough."""
-    from importlib.util import find_spec
-
     workers = min(clusters, os.cpu_count() or 1)
     return str(workers) if workers > 1 and find_spec("xdist") else None
 
@@ -74,8 +74,6 @@ def check_state() -> None:
 
 
 def check_workers(workers: str) -> None:
-    from importlib.util import find_spec
-
     if workers != "auto" and not workers.isdigit():
         raise UsageError("-n takes a number or auto", value=workers)
     if find_spec("xdist") is None:
@@ -103,8 +101,6 @@ def prepare_output(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:
 
 def _archive(record: Path) -> Path | None:
     """Archives an earlier record under its date, because it is evidence. Deletes the earlier report."""
-    from pytest_k8sha.core import clock
-
     moved = None
     if record.exists():
         earlier = record.parent / "earlier"
@@ -142,11 +138,10 @@ def can_fork(chosen: Selection) -> bool:
 
 def prepare_fork(argv: Sequence[str], env: Mapping[str, str]) -> Callable[[], None]:
     """Loads what both processes need, and returns the function that runs a `command_line` in the fork."""
-    from pytest_k8sha.core.registry import systems
     from pytest_k8sha.reports import merge  # noqa: F401 - the plugin uses much of what it imports
     from pytest_k8sha.rules.check_index import bundled_checks
 
-    systems()
+    registry.systems()
     bundled_checks()
 
     def main() -> None:

@@ -7,21 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cli import console, options, recorded_run
+from pytest_k8sha.cli import console, options, pytest_process, recorded_run
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
-from pytest_k8sha.cli.pytest_process import (
-    RECORD,
-    UNUSED_PLUGINS,
-    can_fork,
-    check_state,
-    check_workers,
-    command_line,
-    default_workers,
-    environment,
-    exit_code,
-    prepare_fork,
-    prepare_output,
-)
 from pytest_k8sha.cli.run_outcome import Outcome, last_whole
 
 if TYPE_CHECKING:
@@ -62,21 +49,23 @@ class RunRequest:
 
         workers = self.workers
         if workers is not None:
-            check_workers(workers)
+            pytest_process.check_workers(workers)
         spec = options.read_fleet(self.cluster, self.fleet, Registry())  # validate before anything starts
         if workers is None and selection.bundled and not pytest_args:
-            workers = default_workers(len(spec.clusters))
+            workers = pytest_process.default_workers(len(spec.clusters))
         earlier = files(self.compare) if self.compare else []
         accepted = options.read_exceptions(self.exceptions)
         quiet = selection.bundled and not self.verbose
-        check_state()
-        folder, archived = prepare_output(self.out, quiet=quiet)
+        pytest_process.check_state()
+        folder, archived = pytest_process.prepare_output(self.out, quiet=quiet)
+        record = folder / pytest_process.RECORD
         # An earlier record in the same folder has just been archived.
-        earlier = [archived if archived and file.absolute() == folder / RECORD else file.absolute() for file in earlier]
+        earlier = [archived if archived and file.absolute() == record else file.absolute() for file in earlier]
         if self.fail_on == "new" and not self.compare:
             earlier = last_whole(archived)
+        unused = pytest_process.UNUSED_PLUGINS if quiet and selection.built_in and not pytest_args else ()
         argv = [
-            *command_line(folder, selection),
+            *pytest_process.command_line(folder, selection),
             *[f"--k8sha-cluster={text}" for text in self.cluster],
             *([] if self.cluster else [f"--k8sha-fleet={self.fleet or options.demo_fleet()}"]),
             *[f"--k8sha-namespace={name}" for name in self.namespace],
@@ -87,16 +76,14 @@ class RunRequest:
             *["-p", "no:k8sha-todo-list", "-p", "no:k8sha-report"],
             *[f"--k8sha-compare={file}" for file in earlier],
             *(["--k8sha-keep=always"] if self.keep else []),
-            *(["-n", workers] if workers is not None else []),
-            *(UNUSED_PLUGINS if quiet and selection.built_in and workers is None and not pytest_args else []),
+            *(["-n", workers] if workers is not None else unused),
             *[f"--k8sha-check-registry={host}" for host in self.check_registry],
             *self.plugin_options,
             *pytest_args,
         ]
-        record = folder / RECORD
         with temporary.folder() as scratch:  # pytest keeps the tmp_path of a user's tests where the user expects it
-            env = environment() | ({"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {})
-            main = prepare_fork(argv, env) if can_fork(selection) else None
+            env = pytest_process.environment() | ({"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {})
+            main = pytest_process.prepare_fork(argv, env) if pytest_process.can_fork(selection) else None
             code, interrupted = processes.interactive(argv, env=env, stdout_to_stderr=self.as_json, main=main)
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
         with signals.Interruption(quiet=True) as interruption:
@@ -104,7 +91,7 @@ class RunRequest:
             model = load([record]) if record.exists() and code != 4 else None
             outcome = Outcome(record, model, self.fail_on, earlier, accepted) if model else None
             page = outcome and outcome.page
-        status = exit_code(code, model, interrupted=interrupted)
+        status = pytest_process.exit_code(code, model, interrupted=interrupted)
         finished = status in {0, 1, NOTHING_EVALUATED, INTERRUPTED}
         if quiet and not finished and code != 4 and not (model and model.missing):
             console.note("pytest did not finish; --verbose shows its output")

@@ -23,23 +23,13 @@ def add_options(group: pytest.OptionGroup) -> None:
         help="with --k8sha-whatif: after the checks, apply their patches to a copy, and withhold those that fail there",
     )
     for action in ("lose", "drain"):
-        group.addoption(
-            f"--k8sha-{action}",
-            action="append",
-            default=[],
-            metavar="SELECTOR",
-            help=f"on a copy, {action} the nodes that match, such as zone=eu-1a or pool=blue; repeatable",
-        )
+        text = f"on a copy, {action} the nodes that match, such as zone=eu-1a or pool=blue; repeatable"
+        group.addoption(f"--k8sha-{action}", action="append", default=[], metavar="SELECTOR", help=text)
     group.addoption("--k8sha-change", metavar="DIR", help="apply these rendered manifests to a copy, with pruning")
     group.addoption("--k8sha-base", metavar="DIR", help="the rendered manifests before --k8sha-change")
     group.addoption("--k8sha-upgrade", metavar="VERSION", help="check an upgrade to this minor version, such as 1.36")
-    group.addoption(
-        "--k8sha-check-registry",
-        action="append",
-        default=[],
-        metavar="HOST",
-        help="ask this registry whether the running images still exist; `all` asks every registry; repeatable",
-    )
+    text = "ask this registry whether the running images still exist; `all` asks every registry; repeatable"
+    group.addoption("--k8sha-check-registry", action="append", default=[], metavar="HOST", help=text)
 
 
 def read(config: pytest.Config) -> WhatIf | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -20,8 +21,6 @@ FOLDER_DEADLINE = 1800.0
 
 def register(config: pytest.Config, folder: Path) -> None:
     """Lets `k8sha recover` remove the shared folder if the controller is killed."""
-    from contextlib import ExitStack
-
     from pytest_k8sha.core import temporary
 
     stack = ExitStack()
