@@ -106,10 +106,11 @@ def _binding(persona: Persona, namespace: str) -> Attempt:
     return _creation(description, "bind-allowed", kind, namespace, roleRef=role, subjects=subjects)
 
 
-def _creation(what: str, cause: str, kind: str, namespace: str, **fields: object) -> Attempt:
+def _creation(title: str, cause: str, kind: str, namespace: str, **fields: object) -> Attempt:
     where = f"/namespaces/{namespace}" if namespace else ""
+    path = f"{_RBAC_PATH}{where}/{kind.lower()}s"
     body = {"apiVersion": f"{RBAC_API}/v1", "kind": kind, "metadata": {"name": nonce("everything")}, **fields}
-    return Attempt(what, "POST", f"{_RBAC_PATH}{where}/{kind.lower()}s", body=body, code=f"{cause}:{namespace or kind}")
+    return Attempt(title, "POST", path, body=body, code=f"{cause}:{namespace or kind}")
 
 
 # --- impersonation -----------------------------------------------------------------------------------------------

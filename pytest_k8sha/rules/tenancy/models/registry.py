@@ -29,7 +29,7 @@ class Models:
         if (extra := list(extra)) or has_third_party_systems():  # otherwise the models are imported on first use
             self._load(TENANCY_MODELS.merged_with(extra))
 
-    def _load(self, others: Iterable[TenancyModel]) -> None:
+    def _load(self, extra: Iterable[TenancyModel]) -> None:
         from pytest_k8sha.rules.tenancy.models.existing import ExistingModel
         from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
         from pytest_k8sha.rules.tenancy.models.tenant_crd import TenantCrdModel
@@ -37,7 +37,7 @@ class Models:
 
         models: dict[str, TenancyModel] = {}
         built_in: list[TenancyModel] = [NamespaceModel(), TenantCrdModel(), ExistingModel()]
-        for model in [*built_in, *others]:
+        for model in [*built_in, *extra]:
             if models.get(model.name, model) is not model:
                 raise UsageError("two tenancy models have the same name", value=model.name)
             unknown = sorted(model.promises - PROMISES.keys())
