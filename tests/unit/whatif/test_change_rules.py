@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
@@ -15,6 +17,7 @@ from pytest_k8sha.whatif.change import (
     endpoints,
     manifests,
     merging,
+    patches,
     pruning,
     recreation,
     rollouts,
@@ -22,6 +25,7 @@ from pytest_k8sha.whatif.change import (
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.namespaces import Namespaces
 from pytest_k8sha.whatif.change.states import Rehearsal, State
+from pytest_k8sha.whatif.outcomes import Outcome
 
 
 def obj(name, kind="Service", namespace="shop", spec=None, **metadata):
@@ -284,3 +288,13 @@ def test_lost_connections_are_ordered_by_consequence_and_belong_to_the_changed_n
 def test_a_changed_ingress_rule_belongs_to_the_destination():
     effects = network_effects([], [("logs", {"podSelector": {}})])
     assert {(subject, namespace) for subject, _, namespace in effects} == {("Namespace logs", "logs")}
+
+
+@pytest.mark.parametrize(("pod_on_copy", "sweeps"), [("web", 1), ("replaced", 2)])
+def test_patches_reuse_the_outcomes_of_the_checks_only_if_the_copy_has_the_same_pods(monkeypatch, pod_on_copy, sweeps):
+    rehearse = Mock(side_effect=lambda _snapshot, selected, *_: list(map(Outcome, selected)))
+    monkeypatch.setattr(patches.sweep, "rehearse", rehearse)
+    earlier, copy = Mock(source=state(pods=[pod("web")]).source, run=Outcome), state(pods=[pod(pod_on_copy)])
+    result = Rehearsal(copy, copy, pruning.Pruning("", [], []))
+    assert patches.PatchRehearsal(Mock(), Mock(), earlier)._losses_and_drains(result, [], Mock()) == []
+    assert rehearse.call_count == sweeps
