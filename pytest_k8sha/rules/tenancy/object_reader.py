@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.safety.guard import Target
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -39,11 +40,15 @@ class Reader:
             self.missing.append(f"{section}: no time was left")
             return None
         try:
-            answer = self.get(path, limit=OBJECTS)
+            target, lists = Target.of(path), self.cluster.snapshot
+            kind = {"nodes": "Node", "pods": "Pod"}.get(target.resource)  # the largest, which checks have often listed
+            is_cached = kind and lists.read_only and lists.cached("v1", kind) is not None
+            cached = lists.list("v1", kind, target.namespace) if kind and is_cached else None
+            answer: Any = self.get(path, limit=OBJECTS) if cached is None else {"items": cached[:OBJECTS]}
         except K8shaError as error:
             self.missing.append(f"{section}: {error}")
             return None
-        if answer.get("metadata", {}).get("continue"):
+        if answer.get("metadata", {}).get("continue") or len(cached or ()) > OBJECTS:
             self.missing.append(f"{section}: more than {OBJECTS}")
             self.partly.add(section)
         return list(answer.get("items") or [])
