@@ -54,6 +54,8 @@ _ABSENT = (
     *("csistoragecapacities.storage.k8s.io", "volumeattachments.storage.k8s.io"),
 )
 """Admission or the scheduler would read them in a used copy."""
+_NO_EVENTS = "runtime-config=/v1/events=false,events.k8s.io/v1=false"
+"""The scheduler would write an event for each pod."""
 
 
 @dataclass
@@ -73,6 +75,7 @@ def start(source: Source, journal: Journal, used: UsedCopy | None = None) -> Ite
         reason = snapshot.unread[unread[0]]
         raise Inconclusive(f"{', '.join(unread)} could not be read ({reason})", remedy=remedy_for(reason))
     options = TwinOptions().local(snapshot, rehearsal=True)
+    options = options.model_copy(update={"apiserver_args": (*options.apiserver_args, _NO_EVENTS)})
     create = partial(control_plane.start, version=snapshot.version, options=options, etcd_only=True)
     with nullcontext(used.state) if used else control_plane.temporary(journal, create) as state:
         etcd, faults = control_plane.etcd(state), (TwinProvider() if used else LocalProvider()).faults(state)

@@ -233,7 +233,8 @@ class _Writer:
         config = {
             "apiVersion": "kubescheduler.config.k8s.io/v1",
             "kind": "KubeSchedulerConfiguration",
-            "clientConnection": {"kubeconfig": str(kubeconfig), "qps": _QPS, "burst": _BURST},
+            "clientConnection": {"kubeconfig": str(kubeconfig), "qps": -1},  # no limit
+            "parallelism": 1,  # more threads cost more CPU than they save
             "leaderElection": {"leaderElect": self._options.leader_elect, **_LEADER_ELECTION},
         }
         flags: dict[str, object] = {

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 _UNLIMITED = ("enable-priority-and-fairness=false", "max-requests-inflight=0", "max-mutating-requests-inflight=0")
+_UNCACHED = "watch-cache-sizes=poddisruptionbudgets.policy#0,limitranges#0"
+"""Eviction and admission list them, and a list waits up to 100 ms for the watch cache."""
 _NODES_PER_SECOND = 5
 """Lengthens the timeout and the grace period of a large twin, which limits its heartbeats to about 25 a second."""
 
@@ -58,7 +60,7 @@ class TwinOptions(BaseModel):
                 "leader_elect": False,
                 "audit": "none",
                 "admission_off": [name for resource, name in ADMISSION_PLUGINS.items() if resource in snapshot.unread],
-                "apiserver_args": [*ranges, *(_UNLIMITED if rehearsal else ())],
+                "apiserver_args": [*ranges, *((*_UNLIMITED, _UNCACHED) if rehearsal else ())],
                 "controller_manager_args": [controllers.flag(snapshot, endpoints=not rehearsal)],
             }
         )

@@ -37,7 +37,8 @@ class Store:
     """``resource`` is a name such as ``pods`` or ``deployments.apps``.
 
     The objects of a transaction share a resourceVersion, and a watch that resumes among them misses the rest. Start
-    watchers after a bulk write, or set ``batch``, the most objects in a transaction, to 1.
+    watchers after a bulk write, or set ``batch``, the most objects in a transaction, to 1, which needs
+    `Etcd.keep_alive`.
     """
 
     def __init__(self, etcd: Etcd, batch: int = _MAX_OPERATIONS) -> None:
@@ -57,6 +58,9 @@ class Store:
         self.put(resource, objects)
 
     def _send(self, operations: Iterable[dict[str, Any]]) -> None:
+        if self._batch == 1:
+            self._etcd.write_each(0, "/v3/kv/txn", ({"success": [operation]} for operation in operations))
+            return
         batch: list[dict[str, Any]] = []
         size = 0
         for operation in operations:
