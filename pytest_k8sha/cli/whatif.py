@@ -91,8 +91,8 @@ def whatif(
 
 
 def _twin_of(path: Path, question: WhatIf) -> str:
-    """Returns the value of ``--cluster``. The twin has the name of its source, to which exceptions refer. A rehearsal
-    only reads it, so it needs controllers only for other checks."""
+    """Returns the value of ``--cluster``. The twin has the name of its source, to which exceptions refer. Rehearsals
+    and the checks of restarts only read it, so it needs controllers only for other checks."""
     from pytest_k8sha.clusters.providers.twin import snapshot_file
     from pytest_k8sha.clusters.spec import NAME
     from pytest_k8sha.whatif.change import manifests
@@ -102,7 +102,7 @@ def _twin_of(path: Path, question: WhatIf) -> str:
     source = snapshot_file.check_header(path)
     objects = manifests.load(question.change, allow_empty=True) if question.change else []
     schemas = "+".join(sorted(filter(_GROUP.fullmatch, manifests.schema_groups(map(manifests.Key.of, objects)))))
-    controllers = not all(check.startswith(("AVL-WIF", "AVL-CHG")) for check in question.checks)
+    controllers = not all(check.startswith(("AVL-STA", "AVL-WIF", "AVL-CHG")) for check in question.checks)
     twin = f"twin,snapshot={path},schemas={schemas or 'none'},controllers={controllers}"
     return f"{source if NAME.fullmatch(source) else 'snapshot'}={twin}"
 

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import copy
+import re
 from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 
+from pytest_k8sha.clusters.kube.etcd import Etcd
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.safety.journal import Journal
@@ -339,6 +342,16 @@ def test_a_pod_that_names_a_drained_node_does_not_recover(sweep):
 def test_a_recovery_that_needs_the_lost_nodes_removed_is_conditional(sweep, case, nodes, verdict):
     effect = app(sweep.run(Scenario("lose", case, tuple(f"{case}-{index}" for index in range(nodes)))))
     assert (effect.after, verdicts.verdict_of(effect)) == (1, verdict)
+
+
+def test_a_drain_stores_no_event_and_waits_for_no_cache_or_single_write(sweep, monkeypatch):
+    run(sweep, "lose", ZONE, "roomy-a")
+    monkeypatch.setattr(Etcd, "ask", Mock(wraps=Etcd.ask))
+    assert app(run(sweep, "drain", ZONE, "roomy-b")).after == 3
+    metrics = sweep._placement.client.get("/metrics")
+    stored = re.findall(r'^etcd_request_duration_seconds_count.*"(pods|events)"', metrics, re.MULTILINE)
+    awaited = re.findall(r"^apiserver_watch_cache_read_wait_seconds_count.*poddisruptionbudgets", metrics, re.MULTILINE)
+    assert ({*stored}, awaited, Etcd.ask.call_count) == ({"pods"}, [], 0)
 
 
 def test_unread_volumes_are_no_pass(journal):
