@@ -33,15 +33,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.replicas import Source
 
-_REQUIRED = (
-    "namespaces",
-    "persistentvolumes",
-    "persistentvolumeclaims",
-    "deployments.apps",
-    "replicasets.apps",
-    "statefulsets.apps",
-    "poddisruptionbudgets.policy",
-)
+_WORKLOADS = ("deployments.apps", "replicasets.apps", "statefulsets.apps")
+_REQUIRED = ("namespaces", "persistentvolumes", "persistentvolumeclaims", *_WORKLOADS, "poddisruptionbudgets.policy")
 _ADMISSION = ("namespaces", "limitranges", POLICIES, BINDINGS, *control_plane.ADMISSION_PLUGINS)
 """The API server caches them for admission."""
 _SCHEDULING = (
@@ -94,6 +87,8 @@ def start(source: Source, journal: Journal, used: UsedCopy | None = None) -> Ite
                 used.snapshot = snapshot
             objects |= {name: [] if name in _ABSENT else snapshot[name] for name in (*_ABSENT, *_SCHEDULING)}
             objects["nodes"] = list(map(stripped_objects.node, snapshot["nodes"]))
+            if not any(group_of(policy["spec"].get("paramKind") or {}) == "apps" for policy in snapshot[POLICIES]):
+                objects |= {name: list(map(stripped_objects.workload, snapshot[name])) for name in _WORKLOADS}
             for resource, items in objects.items():
                 store.replace(resource, items)
             store.replace("pods", chain(placement.original_pods(source.replicas), _finished_pods(source)))

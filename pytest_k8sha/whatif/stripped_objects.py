@@ -1,4 +1,4 @@
-"""Reduces pods and nodes to the fields that scheduling and eviction read, which makes each write cheap."""
+"""Reduces objects to the fields that scheduling and eviction read, which makes each write cheap."""
 
 from __future__ import annotations
 
@@ -38,6 +38,13 @@ def node(original: Object) -> Object:
         "spec": _only(original.get("spec") or {}, "taints", "unschedulable"),
         "status": _only(original.get("status") or {}, "allocatable", "capacity", "declaredFeatures"),
     }
+
+
+def workload(original: Object) -> Object:
+    """Budgets count its replicas, and the scheduler spreads the pods that it selects."""
+    metadata = _only(original["metadata"], "name", "namespace", "uid", "ownerReferences")
+    spec = _only(original.get("spec") or {}, "replicas", "selector")
+    return {**_only(original, "apiVersion", "kind"), "metadata": metadata, "spec": spec}
 
 
 def _only(fields: Mapping[str, Any], *keys: str) -> Object:

@@ -349,9 +349,17 @@ def test_a_drain_stores_no_event_and_waits_for_no_cache_or_single_write(sweep, m
     monkeypatch.setattr(Etcd, "ask", Mock(wraps=Etcd.ask))
     assert app(run(sweep, "drain", ZONE, "roomy-b")).after == 3
     metrics = sweep._placement.client.get("/metrics")
-    stored = re.findall(r'^etcd_request_duration_seconds_count.*"(pods|events)"', metrics, re.MULTILINE)
+    stored = re.findall(
+        r'^etcd_request_duration_seconds_count.*"(?:create|update)".*"(pods|events)"', metrics, re.MULTILINE
+    )
     awaited = re.findall(r"^apiserver_watch_cache_read_wait_seconds_count.*poddisruptionbudgets", metrics, re.MULTILINE)
     assert ({*stored}, awaited, Etcd.ask.call_count) == ({"pods"}, [], 0)
+
+
+def test_the_copy_has_no_pod_templates(sweep):
+    run(sweep, "lose", ZONE, "roomy-a")
+    replica_set = sweep._placement.client.resource("apps/v1", "ReplicaSet").get("app", "roomy")
+    assert (replica_set["spec"]["replicas"], replica_set["spec"]["template"]["spec"].get("containers")) == (3, None)
 
 
 def test_unread_volumes_are_no_pass(journal):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 import secrets
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
@@ -234,7 +235,7 @@ class _Writer:
             "apiVersion": "kubescheduler.config.k8s.io/v1",
             "kind": "KubeSchedulerConfiguration",
             "clientConnection": {"kubeconfig": str(kubeconfig), "qps": -1},  # no limit
-            "parallelism": 1,  # more threads cost more CPU than they save
+            "parallelism": max(1, min(16, (os.cpu_count() or 1) // 2)),  # the API server and etcd need the other half
             "leaderElection": {"leaderElect": self._options.leader_elect, **_LEADER_ELECTION},
         }
         flags: dict[str, object] = {
