@@ -76,5 +76,7 @@ def table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
 
     is_terminal = sys.stdout.isatty()
     heading, body = screen.table(columns, rows, get_terminal_size().columns if is_terminal else 200)
+    if not (sys.stdout.encoding or "utf-8").lower().startswith("utf"):
+        body[0] = body[0].replace("─", "-")
     click.secho(printable("\n".join(heading)), bold=is_terminal)
     say("\n".join(body))  # wrapping can move any word to the start of a line

@@ -86,3 +86,10 @@ def test_a_table_has_the_layout_of_the_tables_of_rich(width: int) -> None:
     Console(file=text, width=width, color_system=None).print(table)
     heading, body = screen.table(columns, rows, width)
     assert [*heading, *body] == text.getvalue().splitlines()
+
+
+@pytest.mark.parametrize(("encoding", "rule"), [("utf-8", "─"), ("latin-1", "-")])
+def test_a_table_is_drawn_with_the_characters_of_the_locale(encoding: str, rule: str) -> None:
+    result = CliRunner(charset=encoding).invoke(app, ["catalog"])
+    assert result.exit_code == 0
+    assert set(result.stdout.splitlines()[2].strip()) == {rule}
