@@ -77,6 +77,11 @@ class Persona:
         """Whether the administrator impersonates this persona, so that no authenticator ever identifies it."""
         return self.client.impersonates
 
+    @property
+    def has_kubeconfig(self) -> bool:
+        """Whether only the server knows who this persona is. Its kubeconfig may name a proxy, and may impersonate."""
+        return not (self.account or self._user)
+
     @cached_property
     def _seen(self) -> dict[str, Any]:
         """The identity that the server sees."""
@@ -134,7 +139,7 @@ class Persona:
         the server, its other attributes are included: the authorizers of GKE and EKS use ``extra``."""
         target = {"group": group, "resource": resource, "subresource": subresource, "name": name}
         attributes = {"verb": verb, "namespace": namespace, **target}
-        identity = {} if self.account or self._user else self._seen
+        identity = self._seen if self.has_kubeconfig else {}
         return {
             "apiVersion": "authorization.k8s.io/v1",
             "kind": "SubjectAccessReview",

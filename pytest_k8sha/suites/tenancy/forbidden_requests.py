@@ -213,7 +213,7 @@ def computed_denial(persona: Persona, attempt: Attempt) -> str:
     Real requests confirm the rules for each identity and each kind of request. A persona with credentials of its own
     sends every request, because its authenticator or a proxy can change the result.
     """
-    if attempt.method != "GET" or attempt.headers or not persona.cluster.snapshot.read_only:
+    if attempt.method != "GET" or attempt.headers or persona.has_kubeconfig or not persona.cluster.snapshot.read_only:
         return ""
     authorizers, pair = Authorizers.of(persona.cluster), attempt.pair
     try:

@@ -59,6 +59,8 @@ class Rbac(Server):
 
     def request(self, method: str, path: str, *, body: Any = None, who: tuple[str, ...] = (), **_: Any) -> Any:
         self.sent[path if path in {RULES, REVIEWS} else method] += 1
+        if path.endswith("/selfsubjectreviews") and who:
+            return {"status": {"userInfo": {"username": who[0], "groups": who[1:]}}}
         if method != "GET":
             return super().request(method, path, body=body, who=who)
         attributes = {"verb": "list", "resource": path.rpartition("/")[2], "namespace": "other"}
@@ -178,4 +180,12 @@ def test_a_persona_with_its_own_credentials_sends_every_request() -> None:
     personas = users(cluster)
     for persona in personas:
         persona.client.impersonates = False  # type: ignore[misc]
+    assert read(personas) == [("(user-30)", "services")]
+
+
+def test_a_kubeconfig_that_impersonates_sends_every_request() -> None:
+    """Its server may be a proxy that returns more than the rules allow."""
+    cluster: Any = Rbac([Grant("user-30", "other", "list", "services", listed=False)])
+    personas = [Persona(cluster, "user", connect=lambda _, user=user: user.client) for user in users(cluster)]
+    assert all(persona.impersonated for persona in personas)
     assert read(personas) == [("(user-30)", "services")]
