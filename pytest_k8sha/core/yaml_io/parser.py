@@ -109,6 +109,12 @@ def events(text: str, parser_type: Any = _FAST_PARSER) -> Iterator[Any]:
         raise _syntax_error(error, text) from None
 
 
+def unchecked_events(text: str) -> Iterator[Any]:
+    """Like `events`, but faster, for a caller that limits the depth itself and expands no alias. Its errors may quote
+    the text, so do not show them."""
+    return iter(_FAST_PARSER(text).get_event, None)
+
+
 def _limited(source: Iterator[Any]) -> Iterator[Any]:
     anchors: dict[str, list[int]] = {}  # values, characters and levels of the node; empty until the node ends
     parents: list[tuple[list[int] | None, int, int, int]] = []

@@ -8,15 +8,17 @@ from __future__ import annotations
 import re
 from collections import deque
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from sys import intern
 from typing import Any
 
+import yaml
 from yaml import AliasEvent, DocumentStartEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
 
 from pytest_k8sha.core import limits
-from pytest_k8sha.core.yaml_io.parser import InvalidYaml, YamlLimitExceeded, events, parse_with
+from pytest_k8sha.core.yaml_io.parser import InvalidYaml, YamlLimitExceeded, events, parse_with, unchecked_events
 
 Scalar = str | int | float | bool | None
 Span = tuple[int, int, int, int]
@@ -176,8 +178,12 @@ def parse(text: str) -> tuple[list[Document], list[Mistake]]:
     """Returns the documents of a text and its YAML errors. Never raises, and no message quotes a value."""
     if "\\u" in text and text.lstrip().startswith("{"):
         text = _SURROGATE_PAIR.sub(r"\\ufffd\\ufffd", text)  # equally long, so columns stay the same
-    builder = _Builder()
+    builder = _Builder(expands_aliases=False)
     try:
+        with suppress(yaml.YAMLError, ValueError, OverflowError):  # few texts have an alias or an error
+            builder.build(unchecked_events(text))
+            return builder.documents, builder.mistakes
+        builder = _Builder()
         if "&" in text and "*" in text and len(text) < limits.MIB:
             _check_limits(text)
         parse_with(builder.build, text)
@@ -216,7 +222,9 @@ def _check_limits(text: str) -> None:
 class _Builder:
     """Builds the documents from the parser's events. Those before a syntax error are kept."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, expands_aliases: bool = True) -> None:
+        self._expands_aliases = expands_aliases
+        self._depth = 0
         self.documents: list[Document] = []
         self.mistakes: list[Mistake] = []
         self._anchors: dict[str, Node] = {}
@@ -227,13 +235,15 @@ class _Builder:
         self.documents, self.mistakes, self._events = [], [], events
         for event in events:
             if type(event) is DocumentStartEvent:
-                self._anchors, self._merged = {}, False
+                self._anchors, self._merged, self._depth = {}, False, 0
                 root = self._node(next(events), "", None)
                 self.documents.append(Document(root, shared=self._merged or bool(self._anchors)))
 
     def _node(self, event: Any, field: str, key: Span | None) -> Node:
         kind = type(event)
         if kind is AliasEvent:
+            if not self._expands_aliases:
+                raise YamlLimitExceeded("has an alias", event.start_mark)
             return _copy(self._anchors[event.anchor], field, key)
         node = _new(Node)  # this runs for each value, and __init__ is slower
         start = event.start_mark
@@ -247,7 +257,11 @@ class _Builder:
             return node
         node.raw = node.style = ""
         node.flow = bool(event.flow_style)
+        self._depth += 1
+        if self._depth > limits.DEPTH:
+            raise YamlLimitExceeded(limits.NESTED_TOO_DEEPLY, start)
         end = self._mapping(node) if kind is MappingStartEvent else self._sequence(node)
+        self._depth -= 1
         node.end = end.line, end.column
         return node
 

@@ -324,6 +324,7 @@ def test_without_libyaml_the_places_are_the_same(monkeypatch: pytest.MonkeyPatch
     """The parser in Python gives the same findings at the same places."""
     text = "apiVersion: chaos-mesh.org/v1alpha1\nkind: PodChaos\nmetadata: {name: é}\nspec:\n  action: [a,\n   b: c]\n"
     fast = [str(f) for f in Linter().text(text, "x.yaml")]
+    monkeypatch.setattr(tree, "unchecked_events", lambda text: yaml_io.events(text, yaml.BaseLoader))
     monkeypatch.setattr(tree, "parse_with", lambda build, text: build(yaml_io.events(text, yaml.BaseLoader)))
     assert [str(f) for f in Linter().text(text, "x.yaml")] == fast
     assert re.search(r":3:18: .*CHL-004", "\n".join(fast))

@@ -11,7 +11,7 @@ import pytest
 
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.core.yaml_io.parser import parse_with
+from pytest_k8sha.core.yaml_io.parser import unchecked_events
 from pytest_k8sha.rules.lint import files, renderers
 from pytest_k8sha.rules.lint.linter import Result, lint
 from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE
@@ -293,11 +293,11 @@ def test_a_base_of_many_overlays_is_parsed_once(tmp_path: Path, monkeypatch: pyt
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
 
-    def counted(build: Any, text: str) -> Any:
+    def counted(text: str) -> Any:
         texts.append(text)
-        return parse_with(build, text)
+        return unchecked_events(text)
 
-    monkeypatch.setattr(tree, "parse_with", counted)
+    monkeypatch.setattr(tree, "unchecked_events", counted)
     assert files.read([tmp_path]).texts
     assert texts.count(base) == 1
 
