@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 from collections.abc import Sequence
@@ -113,6 +114,7 @@ def lint(
         if result.compared:
             _compare(result, baseline, str(since), paths, namespace)
         _show(result.merged() if format_ in {"text", "sarif"} else result, fixed, format_)
+        gc.freeze()  # otherwise the collector scans all documents once, just before the command ends
     ctx.exit(result.exit_code)
 
 

@@ -47,8 +47,9 @@ def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
 
 def _three_replicas_in(manifests: Manifests) -> Iterator[Finding]:
     """Skips workloads with one replica, which AVL-WRK-001 reports."""
-    single = {finding.subject for finding in replicas(manifests.inventory, 2, manifests) if finding.is_failed}
-    return (finding for finding in replicas(manifests.inventory, 3) if finding.subject not in single)
+    inventory = manifests.inventory
+    single = {str(w) for w in inventory.scalable if inventory.wanted(w) < 2 and not _unjudged(inventory, w, manifests)}
+    return _replicas(inventory, [workload for workload in inventory.scalable if str(workload) not in single], 3)
 
 
 @check(
@@ -70,15 +71,27 @@ def check_three_replicas(inventory: Inventory, judge: Judge) -> None:
 def replicas(inventory: Inventory, least: int, manifests: Manifests | None = None) -> Iterator[Finding]:
     """Each workload has ``least`` or more replicas, at the minimum of its autoscaler too. In manifests, a workload
     without a Service is a worker only if they show the Services."""
+    return _replicas(inventory, inventory.scalable, least, manifests)
+
+
+def _unjudged(inventory: Inventory, workload: Workload, manifests: Manifests | None) -> Finding | None:
+    """The result for a workload that needs no second replica, or whose number of replicas is unknown."""
+    exemption = inventory.redundancy_exemption(workload)
+    if exemption and (exemption != SINGLE_WORKER or not manifests or manifests.shows_services(workload.namespace)):
+        return Finding.skipped(workload, exemption)
+    reason = scale_to_zero.unread_minimum(inventory.indexes, inventory.indexes.autoscaler_of(workload))
+    return Finding.inconclusive(workload, reason) if reason else None
+
+
+def _replicas(
+    inventory: Inventory, workloads: list[Workload], least: int, manifests: Manifests | None = None
+) -> Iterator[Finding]:
     topology = Topology(inventory)
-    for workload in inventory.scalable:
-        exemption, scaler = inventory.redundancy_exemption(workload), inventory.indexes.autoscaler_of(workload)
-        if exemption and (exemption != SINGLE_WORKER or not manifests or manifests.shows_services(workload.namespace)):
-            yield Finding.skipped(workload, exemption)
+    for workload in workloads:
+        if finding := _unjudged(inventory, workload, manifests):
+            yield finding
             continue
-        if reason := scale_to_zero.unread_minimum(inventory.indexes, scaler):
-            yield Finding.inconclusive(workload, reason)
-            continue
+        scaler = inventory.indexes.autoscaler_of(workload)
         minimum = inventory.wanted(workload)
         note = " at its autoscaler's minimum" if minimum != workload.replicas else ""
         remedy = shared_claims.decision(workload)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from functools import cache
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
@@ -39,8 +40,21 @@ def find(root: Field, path: str) -> Iterator[Field]:
         yield Field(value, at, siblings)
 
 
+@cache
+def _with_first_keys(path: str) -> list[tuple[list[str], list[str]]]:
+    """Returns the keys before the first list of each alternative, with all of its steps."""
+    return [
+        ([key.strip("'") for key in takewhile(lambda s: s[0] != "[", steps)], steps) for steps in alternatives(path)
+    ]
+
+
 def _matches(root: _Match, path: str) -> Iterator[_Match]:
-    for steps in alternatives(path):
+    for keys, steps in _with_first_keys(path):
+        value = root[0]
+        for key in keys:
+            value = value.get(key) if isinstance(value, dict) else None
+        if keys and value is None:
+            continue  # most paths
         fields = [root]
         for step in steps:
             if not (fields := [child for parent in fields for child in _children(parent, step)]):
