@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import os
 import re
-import secrets
 from dataclasses import dataclass, field
 from enum import IntEnum, StrEnum
 from typing import Any
@@ -158,4 +158,4 @@ class Run:
 
 def nonce(prefix: str = "k8sha") -> str:
     """Returns a unique name: ``prefix`` and ten random characters, valid as a DNS label."""
-    return f"{prefix}-{secrets.token_hex(5)}"
+    return f"{prefix}-{os.urandom(5).hex()}"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import queue
 import threading
 from collections.abc import Callable, Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from typing import TypeVar
 
@@ -97,6 +96,8 @@ def parallel_map(function: Callable[[Item], T], items: Iterable[Item], *, worker
 
     The first error in that order is raised after the running calls have ended; calls that still wait are cancelled.
     """
+    from concurrent.futures import ThreadPoolExecutor  # the linter imports this module, and starts no thread
+
     with ThreadPoolExecutor(workers) as pool:
         return list(pool.map(function, items))
 

@@ -10,14 +10,16 @@ import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.capabilities import Capabilities, alternatives
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import ExtensionPoint, System, has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, CheckSpec, include, spec_of
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.capabilities import Capabilities
 
 CheckFunction = Callable[..., Any]
 
@@ -89,6 +91,8 @@ def api_groups(spec: CheckSpec, function: str = "") -> set[str]:
     """Returns the API groups that show whether the system of a check is on a cluster: those of the kinds that the check
     requires, or else those that its system reads. Empty for a check of the core that requires no kind. With
     ``function``, the ``MODULE:NAME`` of a bundled check, no checks are imported."""
+    from pytest_k8sha.clusters.capabilities import alternatives
+
     if groups := {group for need in spec.requires for group in alternatives(need)}:
         return groups
     if required := {need.partition(".")[2] for need in spec.requires if need.startswith("kind:")}:

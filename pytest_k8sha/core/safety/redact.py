@@ -11,7 +11,7 @@ import base64
 import json
 import re
 from collections.abc import Iterable
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Any
 from urllib.parse import quote, quote_plus
 
@@ -42,40 +42,42 @@ _MISFIT = r"expected [\w() ]{1,40}, got "
 _REFUSED = r"(?:invalid|unsupported|duplicate) value: "
 """The text with which an API server introduces a quoted value: one of the wrong type (``structured-merge-diff``,
 ``typed/validate.go``), or an invalid one (``apimachinery``, ``field/errors.go``)."""
-_PATTERNS: tuple[tuple[re.Pattern[str], str], ...] = tuple(
-    (re.compile(pattern, re.DOTALL), replacement)
-    for pattern, replacement in (
-        (r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY-----|\Z)", MASK),
-        # The same in base64, as kubeconfigs and Secrets carry it; a certificate begins alike and is no secret.
-        (r"LS0tLS1CRUdJTi(?!BDRVJUSUZJQ0FUR)[A-Za-z0-9+/_=-]+", MASK),
-        (r"eyJ[A-Za-z0-9_-]{4,}\.[A-Za-z0-9_-]{4,}(?:\.[A-Za-z0-9_-]*)?", MASK),
-        (rf"(?i)\b((?:bearer|authorization{_IS}token)\s+)[A-Za-z0-9._~+/=-]{{8,}}", rf"\1{MASK}"),
-        (rf"(?i)\b(authorization{_IS}(?:basic|negotiate)\s+)[^\s\"',]+", rf"\1{MASK}"),
-        (r"(\b[a-zA-Z][a-zA-Z0-9+.-]{0,20}://)(?:[^\s/@\"']+@)+", rf"\1{MASK}@"),
-        # Of a Secret, or a variable of a pod. Nothing tells where such a value ends, which may hold braces: the rest of
-        # the line goes, and all of the text where Go does not escape the ends of lines.
-        (rf"({_MISFIT})&(?:value\.[^\n]*|.*)", rf"\1{MASK}"),
-        # The whole object, such as a Secret; the reason comes after it.
-        (rf"(?i)(\bpatch: {_REFUSED})(?:({_Q}).*?(?<!\\)\2|.*)", rf"\1{MASK}"),
-        # The reason may have the value again.
-        (rf"(?i)((?:{_SHORT_FIELDS}|{_LONG_FIELDS})s?(?:\[[^]\s]{{0,99}}\])?: {_REFUSED})[^\n]*", rf"\1{MASK}"),
-        # In quotes up to the same quotes again: a password may have spaces and commas.
-        (rf"(?i)({_SHORT_FIELDS}(?:{_Q})?\s*[:=]\s*({_Q}))(?!\2)[^\n]+?(?=(?<!\\)\2)", rf"\1{MASK}"),
-        (rf"(?i)({_SHORT_FIELDS}{_IS})(?!{_MISFIT}|{_REFUSED})[^\s\"',;&\\]{{3,}}", rf"\1{MASK}"),
-        # An environment variable as a pod has it.
-        (
-            rf"(?i)(\bname{_IS}[\w.-]*(?:{_SHORT_FIELDS}|{_LONG_FIELDS})(?:{_Q})?,?\s*(?:{_Q})?value{_IS})[^\s\"',}}\\]+",
-            rf"\1{MASK}",
-        ),
-        # A word after a colon may be plain English here ("token: refused"); a credential is longer.
-        (rf"(?i)((?:{_LONG_FIELDS}){_IS})[A-Za-z0-9._~+/=-]{{16,}}", rf"\1{MASK}"),
-    )
+_PATTERNS = (
+    (r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY-----|\Z)", MASK),
+    # The same in base64, as kubeconfigs and Secrets carry it; a certificate begins alike and is no secret.
+    (r"LS0tLS1CRUdJTi(?!BDRVJUSUZJQ0FUR)[A-Za-z0-9+/_=-]+", MASK),
+    (r"eyJ[A-Za-z0-9_-]{4,}\.[A-Za-z0-9_-]{4,}(?:\.[A-Za-z0-9_-]*)?", MASK),
+    (rf"(?i)\b((?:bearer|authorization{_IS}token)\s+)[A-Za-z0-9._~+/=-]{{8,}}", rf"\1{MASK}"),
+    (rf"(?i)\b(authorization{_IS}(?:basic|negotiate)\s+)[^\s\"',]+", rf"\1{MASK}"),
+    (r"(\b[a-zA-Z][a-zA-Z0-9+.-]{0,20}://)(?:[^\s/@\"']+@)+", rf"\1{MASK}@"),
+    # Of a Secret, or a variable of a pod. Nothing tells where such a value ends, which may hold braces: the rest of
+    # the line goes, and all of the text where Go does not escape the ends of lines.
+    (rf"({_MISFIT})&(?:value\.[^\n]*|.*)", rf"\1{MASK}"),
+    # The whole object, such as a Secret; the reason comes after it.
+    (rf"(?i)(\bpatch: {_REFUSED})(?:({_Q}).*?(?<!\\)\2|.*)", rf"\1{MASK}"),
+    # The reason may have the value again.
+    (rf"(?i)((?:{_SHORT_FIELDS}|{_LONG_FIELDS})s?(?:\[[^]\s]{{0,99}}\])?: {_REFUSED})[^\n]*", rf"\1{MASK}"),
+    # In quotes up to the same quotes again: a password may have spaces and commas.
+    (rf"(?i)({_SHORT_FIELDS}(?:{_Q})?\s*[:=]\s*({_Q}))(?!\2)[^\n]+?(?=(?<!\\)\2)", rf"\1{MASK}"),
+    (rf"(?i)({_SHORT_FIELDS}{_IS})(?!{_MISFIT}|{_REFUSED})[^\s\"',;&\\]{{3,}}", rf"\1{MASK}"),
+    # An environment variable as a pod has it.
+    (
+        rf"(?i)(\bname{_IS}[\w.-]*(?:{_SHORT_FIELDS}|{_LONG_FIELDS})(?:{_Q})?,?\s*(?:{_Q})?value{_IS})[^\s\"',}}\\]+",
+        rf"\1{MASK}",
+    ),
+    # A word after a colon may be plain English here ("token: refused"); a credential is longer.
+    (rf"(?i)((?:{_LONG_FIELDS}){_IS})[A-Za-z0-9._~+/=-]{{16,}}", rf"\1{MASK}"),
 )
 _HINT = re.compile(r"(?i)PRIVATE KEY|LS0tLS1|eyJ|bearer|authoriz|://|passw|passphrase|token|secret|key|, got &|patch: ")
 _IS_SECRET = re.compile(r"\bkind" + _Q + r"?\s*:\s*" + _Q + r"?Secret(?:List)?\b")
 _SECRET_JSON = re.compile(rf"(?:{_Q}|\b)(?:data|stringData)(?:{_Q})?\s*:\s*\{{")
 _QUOTED_OR_BRACE = re.compile(rf"(?<!\\)({_Q}).*?(?<!\\)\1|[{{}}]", re.DOTALL)
 _SECRET_YAML = re.compile(r"^(\s*)(?:-\s+)?(?:data|stringData):\s*(?:#.*)?$")
+
+
+@cache
+def _patterns() -> list[tuple[re.Pattern[str], str]]:
+    return [(re.compile(pattern, re.DOTALL), replacement) for pattern, replacement in _PATTERNS]
 
 
 def mask_spans(text: str, spans: Iterable[tuple[int, int]]) -> str:
@@ -150,7 +152,7 @@ class Redactor:
             before = value
             if "Secret" in value and _IS_SECRET.search(value):
                 value = _mask_yaml(_mask_json(value))
-            for pattern, replacement in _PATTERNS:
+            for pattern, replacement in _patterns():
                 value = pattern.sub(replacement, value)
             if value != before:
                 value = self._known_out(value)  # masking may have joined text into a known secret

@@ -10,7 +10,6 @@ from functools import cache, lru_cache, partial
 from ipaddress import ip_network
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from zoneinfo import ZoneInfo
 
 import yaml
 
@@ -218,8 +217,9 @@ def _alternative(text: str) -> tuple[Callable[[Any], object], str]:
         return lambda value: type(value) is int and low <= value <= high, expected
     if text in _table()["formats"]:
         pattern, expected = _table()["formats"][text]
-        matches, parse = re.compile(pattern, re.DOTALL | re.ASCII).fullmatch, _PARSERS.get(text, bool)
-        return lambda value: matches(str(value)) and (parse is bool or _parses(parse, value)), expected
+        compiled = cache(partial(re.compile, pattern, re.DOTALL | re.ASCII))  # most are never used
+        parse = _PARSERS.get(text, bool)
+        return lambda value: compiled().fullmatch(str(value)) and (parse is bool or _parses(parse, value)), expected
     is_negated, arguments = text.startswith("not "), text.removeprefix("not ").split()
     expected = f"{'anything but ' * is_negated}{'one of ' * (len(arguments) > 1)}{', '.join(arguments)}"
     return (
@@ -241,6 +241,8 @@ def _network(text: str) -> Any:
 
 def _is_time_zone(name: str) -> bool:
     """Without a time zone database on this machine, any name may be one."""
+    from zoneinfo import ZoneInfo
+
     return _parses(ZoneInfo, name) or not _parses(ZoneInfo, "Europe/London")
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import commands, limits, processes, temporary
+from pytest_k8sha.core import commands, limits
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.rules.lint.api_versions import SERVED
 from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE, ReleaseKind
@@ -54,6 +54,8 @@ class LocalReleaseKind(ReleaseKind):
 
 def render(package: Package, folder: Path, release: Release) -> tuple[str, str]:
     """Returns the manifests of a package, or else why it was not rendered, with the command that renders it."""
+    from pytest_k8sha.core import temporary
+
     is_chart, options = package.file.name == CHART, commands.Options(sorted(package.options))
     template = "helm template {} {}" if is_chart else "kubectl kustomize {} {}"
     text, reason = "", package.obstacle or release.obstacle
@@ -96,6 +98,8 @@ def _kustomize(package: Package, folder: Path, release: Release, scratch: Path) 
 
 
 def _run(candidates: Sequence[Sequence[str]]) -> tuple[str, str]:
+    from pytest_k8sha.core import processes
+
     argv = next((argv for argv in candidates if shutil.which(argv[0])), None)
     if argv is None:
         return "", f"{' or '.join(argv[0] for argv in candidates)} is not on PATH"

@@ -5,12 +5,11 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Sequence
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.lint import renderers, unrendered
@@ -19,8 +18,11 @@ from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Release
 from pytest_k8sha.rules.lint.skipped import RELEASE_KINDS
 from pytest_k8sha.rules.lint.unrendered import CHART, KIND, Package, joined, kustomization_in, real_path, text_of
 
+if TYPE_CHECKING:
+    from concurrent.futures import Executor, Future
+
 MAX_RELEASES = 1000
-_CUSTOM_GROUP = re.compile(r"^apiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/", re.MULTILINE)
+_CUSTOM_GROUP = re.compile(r"\napiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/")  # ten times as fast as with ^
 _VARIABLE = re.compile(r"(?<!\$)\$\{(\w+)(?::?[=-]([^{}$]*))?\}")
 
 
@@ -51,7 +53,8 @@ class Rendering:
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
         if kind not in self._parsed:
-            documents = (each for text in self._by_kind.get(kind, ()) for each in unrendered.parsed(text)[0])
+            texts = self._by_kind.get(kind, []) if kind in self.text else []
+            documents = (each for text in texts for each in unrendered.parsed(text)[0])
             self._parsed[kind] = [document.root.plain() for document in documents]
         return self._parsed[kind]
 
@@ -83,14 +86,11 @@ def groups(roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[
     deploy other folders."""
     folders = grouped((file.parent, file) for file in files)
     plain = [Rendering(Package(at, {*map(real_path, paths)}, paths), Release(), None) for at, paths in folders.items()]
-    pool = ThreadPoolExecutor(min(8, os.cpu_count() or 1))
-    try:
-        repository = _Repository(pool, [Path.cwd(), *map(real_path, arguments)])
+    with ExitStack() as cleanup:
+        repository = _Repository(cleanup, [Path.cwd(), *map(real_path, arguments)])
         starts = [repository.start(root, root.file.parent, Release()) for root in roots]
         candidates = [repository.follow(start) for start in starts]
         candidates += [group for group in map(repository.follow, plain) if group.followed]
-    finally:
-        pool.shutdown(cancel_futures=True)
     kept, deployed = set(), set[Path]()
     for group, inputs in sorted(((group, group.inputs) for group in candidates), key=lambda pair: -len(pair[1])):
         if not inputs <= deployed:
@@ -103,9 +103,17 @@ def groups(roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[
 class _Repository:
     """Without a Git repository, a path is searched for only within the folders ``tops``."""
 
-    pool: Executor
+    cleanup: ExitStack
     tops: Sequence[Path]
     outputs: dict[tuple[Path, str], Future[tuple[str, str]]] = field(default_factory=dict)
+
+    @cached_property
+    def pool(self) -> Executor:
+        from concurrent.futures import ThreadPoolExecutor  # it imports logging, and plain manifests need neither
+
+        pool = ThreadPoolExecutor(min(8, os.cpu_count() or 1))
+        self.cleanup.callback(pool.shutdown, cancel_futures=True)
+        return pool
 
     def start(self, package: Package, folder: Path, release: Release) -> Rendering:
         if not (package.needs_rendering or package.obstacle or release.variables is not None):
@@ -146,7 +154,7 @@ class _Repository:
 
 
 def _releases(rendering: Rendering, group: Group) -> Iterator[tuple[tuple[str, str], Release]]:
-    for kind in RELEASE_KINDS if _CUSTOM_GROUP.search(rendering.text) else ():
+    for kind in RELEASE_KINDS if _CUSTOM_GROUP.search(f"\n{rendering.text}") else ():
         for obj in rendering.objects(kind.kind):
             if str(obj.get("apiVersion")).startswith(f"{kind.api_group}/"):
                 name, release = "", Release()

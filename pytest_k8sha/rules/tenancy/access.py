@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Executor, ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import chain, cycle, permutations
@@ -23,6 +22,8 @@ from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, 
 from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
+    from concurrent.futures import Executor
+
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
@@ -209,6 +210,8 @@ def review_access(
     every rule, as on managed clusters, the ``telling`` pairs (default: all) are reviewed in every namespace, and each
     other pair in one of the persona's namespaces.
     """
+    from concurrent.futures import ThreadPoolExecutor  # the linter imports this module, and starts no thread
+
     listed = [(persona, [where] if isinstance(where, str) else where, pairs) for persona, where, pairs in questions]
     scans: list[Scan] = []
     for cluster_questions in grouped((id(question[0].cluster), question) for question in listed).values():

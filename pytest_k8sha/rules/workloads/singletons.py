@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.core.add_ons import SingletonProgram
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads.state import program_of
@@ -17,6 +16,8 @@ SINGLETON_PROGRAMS: ExtensionPoint[SingletonProgram] = ExtensionPoint("AddOn.sin
 
 
 def runs_in(program: SingletonProgram, container: Object) -> bool:
+    from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
+
     arguments = [*(container.get("command") or ()), *(container.get("args") or ())]
     # On a twin the subcommand is redacted, and advice to add a replica could corrupt data.
     may_match = (argument == program.subcommand or PLACEHOLDER.fullmatch(str(argument)) for argument in arguments[:2])

@@ -6,7 +6,11 @@ import json
 import subprocess  # noqa: TID251 - only a new interpreter shows what is imported
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
+import pytest
+
+from pytest_k8sha.core.yaml_io import parser, tree
 from pytest_k8sha.rules.lint.system_rules import LINT_RULES, LintRules, terms_of
 
 PLAIN = """
@@ -46,6 +50,22 @@ def test_plain_manifests_import_no_parser_and_no_rules_of_other_kinds() -> None:
     optional = {f"{system.package}.lint_rules" for system, _ in LINT_RULES.items() if terms_of(system)}
     assert "pytest_k8sha.systems.istio.lint_rules" in optional
     assert {*output.stdout.split()} & {"promql_parser", "tree_sitter", "pydantic", *optional} == set()
+
+
+def test_a_folder_of_plain_manifests_imports_nothing_for_threads_programs_or_hashes(tmp_path: Path) -> None:
+    (tmp_path / "web.yaml").write_text(PLAIN)
+    command = [sys.executable, "-c", COMMAND, "lint", str(tmp_path)]
+    modules = {*subprocess.run(command, text=True, capture_output=True, check=False, cwd=tmp_path).stderr.split()}
+    assert "pytest_k8sha.rules.lint.output" in modules
+    assert modules & {"concurrent.futures", "logging", "subprocess", "ctypes", "hashlib", "zoneinfo"} == set()
+
+
+def test_a_script_with_the_signs_of_an_anchor_and_an_alias_is_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    parsers = Mock(wraps=parser._FAST_PARSER)
+    monkeypatch.setattr(parser, "_FAST_PARSER", parsers)
+    documents, mistakes = tree.parse("command: cd /data && rm *.tmp")
+    assert (documents[0].root.plain(), mistakes) == ({"command": "cd /data && rm *.tmp"}, [])
+    assert parsers.call_count == 1
 
 
 def test_a_custom_resource_imports_only_the_checks_of_its_own_system(tmp_path: Path) -> None:
