@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
 
 ZONE = "topology.kubernetes.io/zone"
+ANNOTATION_COPY_OF = "k8sha.dev/copy-of"
 _AT_LEAST = re.compile(r"(nodes|zones|members)>=(\d+)")
 _WORD = re.compile(r"(api|kind|any|nodes|faults|can|audit|admission|etcd|storage):.+|metrics")
 
@@ -59,6 +60,7 @@ class Capabilities:
     problems: list[str] = field(default_factory=list)
     unread: dict[str, str] = field(default_factory=dict)
     forbidden: dict[str, str] = field(default_factory=dict)
+    is_twin: bool = False
 
     def missing(self, requires: Iterable[str]) -> list[str]:
         """Returns the reasons why this cluster does not meet a check's requirements. Empty if it meets them all."""
@@ -145,7 +147,9 @@ def _reason(need: str, reasons: Mapping[str, str]) -> str:
 
 
 def _identity(client: Client, capabilities: Capabilities) -> None:
-    capabilities.uid = client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"]
+    metadata = client.get("/api/v1/namespaces/kube-system")["metadata"]
+    capabilities.uid = metadata["uid"]
+    capabilities.is_twin = ANNOTATION_COPY_OF in (metadata.get("annotations") or {})
 
 
 def _groups(client: Client, capabilities: Capabilities) -> None:

@@ -47,11 +47,11 @@ def _twin_contexts(session: Session, names: Iterable[str]) -> list[str]:
 
 
 def is_twin_context(cluster: Cluster) -> bool:
-    """Whether a context points to a twin. Uses only the cached list of namespaces."""
+    """Whether a context points to a twin. The cached list helps a user who may only list namespaces."""
     from pytest_k8sha.clusters.providers.twin import origin
 
-    namespaces = cluster.snapshot.cached("v1", "Namespace") if cluster.state.provider == "context" else None
-    return bool(origin.annotation(namespaces or ()))
+    namespaces = cluster.snapshot.cached("v1", "Namespace") or ()
+    return cluster.state.provider == "context" and (cluster.capabilities.is_twin or bool(origin.annotation(namespaces)))
 
 
 def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> Evaluation | None:

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.capabilities import ANNOTATION_COPY_OF
 from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 from pytest_k8sha.core.errors import EnvironmentFailure
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
 
 NAMESPACE = "kube-system"
-ANNOTATION = "k8sha.dev/copy-of"
+ANNOTATION = ANNOTATION_COPY_OF
 _FIELDS = ("source", "version", "taken", "unread", "notes")
 
 
