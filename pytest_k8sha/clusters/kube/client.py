@@ -94,15 +94,14 @@ class Client:
     @property
     def api_client(self) -> ApiClient:
         """This thread's client of the package ``kubernetes``."""
-        return self._ready()[0].api_client
+        connection = self._ready()[0]
+        _set_up_tls(connection, connection.api_client.rest_client.pool_manager)
+        return connection.api_client
 
     def _connect(self) -> Connection:
         created = self._make.connection() if isinstance(self._make, Connector) else self._make()
         connection = created if isinstance(created, Connection) else Connection.of(created)
-        if connection.host.startswith("https:"):  # loading the system's certificates is slow
-            tls.pooled(connection.pools.connection_pool_kw)
-            if not connection.verify:
-                tls.unverified(connection.pools)
+        _set_up_tls(connection, connection.pools)
         return connection
 
     @property
@@ -348,6 +347,13 @@ class Client:
         if response.status == 401:
             connection.source.reject(credential)
         return response
+
+
+def _set_up_tls(connection: Connection, pools: urllib3.PoolManager) -> None:
+    if connection.host.startswith("https:"):  # loading the system's certificates is slow
+        tls.pooled(pools.connection_pool_kw)
+        if not connection.verify:
+            tls.unverified(pools)
 
 
 def _in_utf8(value: str) -> str:

@@ -18,6 +18,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube import tls
 from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.kube.connection import Connector
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
 from pytest_k8sha.clusters.kube.kubeconfig import Context
 from pytest_k8sha.clusters.providers.base import Listener
@@ -131,3 +132,13 @@ def test_certificates_that_cannot_be_loaded_are_reported_with_the_request(tmp_pa
     before = dict(options)
     tls.pooled(options)
     assert options == before
+
+
+def test_the_client_of_the_package_kubernetes_gets_the_same_tls_setup(tmp_path: Path) -> None:
+    """Its threads share a context that nothing reloads, and it does not warn of what the kubeconfig asks for."""
+    connector = Connector("c", {"server": "https://127.0.0.1:1", "insecure-skip-tls-verify": True}, {}, tmp_path)
+    guard = Guard(cluster="c", ceiling=Impact.OBSERVE, run=Run("r-test", "test", 9_999_999_999))
+    pools = Client(connector, guard=guard, private=tmp_path).api_client.rest_client.pool_manager
+
+    assert pools.connection_pool_kw["ssl_context"].verify_mode is ssl.CERT_NONE
+    assert pools.pool_classes_by_scheme["https"] is tls._Unverified
