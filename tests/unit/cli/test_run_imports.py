@@ -62,3 +62,13 @@ def test_a_run_of_bundled_checks_imports_each_module_once(tmp_path):
     assert [imported.count(name) for name in ("site", "pydantic", "pytest_k8sha.reports.html")] == [1, 1, 1]
     unused = ("rules.tenancy.models.existing", "rules.tenancy.prices", "systems.kind.provider", "rules.workloads.model")
     assert not {f"pytest_k8sha.{name}" for name in unused}.intersection(imported)
+
+
+def test_a_run_gets_the_exit_code_of_pytest_if_its_caller_ignores_sigchld(tmp_path):
+    """The kernel discards the exit codes of children while that signal is ignored, and programs inherit this."""
+    code = "import signal; signal.signal(signal.SIGCHLD, signal.SIG_IGN); from pytest_k8sha.cli import main; main()"
+    argv = [sys.executable, "-c", code, "run", "AVL-NOD-003", "--cluster=a=local", "--impact=observe", "--json"]
+    env = {**ENV, "K8SHA_STATE": str(tmp_path / "state")}
+    done = processes.run(argv, timeout=120, cwd=tmp_path, env=env, check=False)
+
+    assert (done.code, json.loads(done.stdout).get("exit_code")) == (5, 5)
