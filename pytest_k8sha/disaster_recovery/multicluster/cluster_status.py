@@ -184,9 +184,8 @@ def _get(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) ->
 
 
 def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Iterator[Object]:
-    """A read-only run reuses its cached list of nodes, pods or Services, to which ``query`` does not apply."""
-    kind = {"/api/v1/nodes": "Node", "/api/v1/pods": "Pod", "/api/v1/services": "Service"}.get(path)
-    cached = cluster.snapshot.cached("v1", kind) if kind and cluster.only_read else None
+    """A read-only run reuses its cached list of pods, to which ``query`` does not apply. The rest must be current."""
+    cached = cluster.snapshot.cached("v1", "Pod") if path == "/api/v1/pods" and cluster.only_read else None
     yield from cached or ()
     continue_token = "" if cached is None else None
     while continue_token is not None:

@@ -85,3 +85,20 @@ def test_pods_that_a_read_only_run_has_listed_are_not_listed_again(tmp_path: Pat
         cluster.snapshot.list("v1", "Pod")
         del answers["/api/v1/pods"]
         assert look(cluster, 20).share == {"cpu": 0.25}
+
+
+def test_each_look_reads_the_nodes_again(tmp_path: Path) -> None:
+    """A user's test gets the overview long after a check has listed the nodes."""
+    node = {"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}
+    pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"resources": {"requests": {"cpu": "1"}}}]}, "status": {}}
+    answers = {
+        "/api": (200, {"versions": ["v1"]}),
+        "/apis": (200, {"groups": []}),
+        "/api/v1": (200, {"resources": [{"name": "nodes", "kind": "Node", "verbs": ["list"]}]}),
+        "/api/v1/nodes": (200, {"items": [node, {**node, "metadata": {"name": "lost"}}]}),
+        "/api/v1/pods": (200, {"items": [pod]}),
+    }
+    with asked(tmp_path, answers) as cluster:
+        cluster.snapshot.list("v1", "Node")
+        answers["/api/v1/nodes"] = (200, {"items": [node]})
+        assert look(cluster, 20).share == {"cpu": 0.25}
