@@ -36,11 +36,11 @@ def mark(session: Session, case: Case) -> dict[str, bool]:
     return {"on_copy": True} if is_rehearsal or twins(session, names) or _twin_contexts(session, names) else {}
 
 
-def _twin_contexts(session: Session, names: Iterable[str]) -> list[str]:
-    """Returns the clusters that are given as a context, and turn out to be twins."""
+def _twin_contexts(session: Session, names: Iterable[str], *, connect: bool = False) -> list[str]:
+    """Returns the clusters that are given as a context, and turn out to be twins. ``connect`` opens the fleet."""
     orders, contexts = session.spec.clusters, []
     for name in names:
-        if session.provided and name in orders and orders[name].provider == "context":
+        if (connect or session.provided) and name in orders and orders[name].provider == "context":
             with suppress(K8shaError):  # it cannot be used
                 contexts += [name] if session.readiness(name).facts.get(IS_TWIN) else []
     return contexts
@@ -73,7 +73,7 @@ def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> E
 def set_up(session: Session, case: Case) -> None:
     """Like `start`, for a collected test. A user's own test or check is not restricted."""
     if case.spec and case.is_bundled:
-        for name in _twin_contexts(session, _clusters(session, case)):
+        for name in _twin_contexts(session, _clusters(session, case), connect=case.overlooks):
             allowed_checks.require(case.spec.id, name)
     names = twins(session, _clusters(session, case))
     if names and case.spec and case.is_bundled:
