@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 import urllib3
 
 from pytest_k8sha import __version__
-from pytest_k8sha.clusters.kube import responses, tls
+from pytest_k8sha.clusters.kube import responses
 from pytest_k8sha.clusters.kube.connection import Connection, Connector, private_file
 from pytest_k8sha.clusters.kube.discovery import TIMEOUT, Discovery
 from pytest_k8sha.clusters.kube.resources import Resource
@@ -94,14 +94,12 @@ class Client:
     @property
     def api_client(self) -> ApiClient:
         """This thread's client of the package ``kubernetes``."""
-        connection = self._ready()[0]
-        _set_up_tls(connection, connection.api_client.rest_client.pool_manager)
-        return connection.api_client
+        return self._ready()[0].api_client
 
     def _connect(self) -> Connection:
         created = self._make.connection() if isinstance(self._make, Connector) else self._make()
         connection = created if isinstance(created, Connection) else Connection.of(created)
-        _set_up_tls(connection, connection.pools)
+        connection.set_up_tls(connection.pools)
         return connection
 
     @property
@@ -347,13 +345,6 @@ class Client:
         if response.status == 401:
             connection.source.reject(credential)
         return response
-
-
-def _set_up_tls(connection: Connection, pools: urllib3.PoolManager) -> None:
-    if connection.host.startswith("https:"):  # loading the system's certificates is slow
-        tls.pooled(pools.connection_pool_kw)
-        if not connection.verify:
-            tls.unverified(pools)
 
 
 def _in_utf8(value: str) -> str:

@@ -23,6 +23,7 @@ import urllib3
 from pytest_k8sha.clusters.kube import kubeconfig_rules
 from pytest_k8sha.clusters.kube.credential_source import ContextCredentials, Credential, CredentialSource, unusable
 from pytest_k8sha.clusters.kube.proxies import proxy_of
+from pytest_k8sha.clusters.kube.tls import pooled, unverified
 from pytest_k8sha.clusters.kube.user_credentials import source_of
 from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure
@@ -118,8 +119,15 @@ class Connection:
         with self._proxy() as (proxy, headers):
             settings.proxy, settings.no_proxy, settings.proxy_headers = proxy or None, "", headers
             client = ApiClient(configuration=settings)
+        self.set_up_tls(client.rest_client.pool_manager)
         vars(client).update(source=self.source, certificate=self.certificate, proxy=self.proxy)
         return client
+
+    def set_up_tls(self, pools: urllib3.PoolManager) -> None:
+        if self.host.startswith("https:"):  # loading the system's certificates is slow
+            pooled(pools.connection_pool_kw)
+            if not self.verify:
+                unverified(pools)
 
     @contextmanager
     def _proxy(self) -> Iterator[tuple[str, dict[str, str] | None]]:
