@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, node_fault, pod_fault
 from pytest_k8sha.faults.probes import failure_domains, managed_control_plane
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
@@ -202,6 +201,8 @@ def check_pod_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
 
 def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     """Kills one pod of the cluster DNS without a grace period while queries are being sent."""
+    from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault  # AVL-DNS-001 needs no fault engine
+
     server = find(cluster)
     if not judge.control(bool(server.ready), "the cluster DNS has a ready pod"):
         return
@@ -246,6 +247,8 @@ def lose_node(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None
 
     Raises `Inconclusive` if all pods are on control-plane nodes, which the check never stops.
     """
+    from pytest_k8sha.faults.chaos.faults import node_fault
+
     server = find(cluster)
     if not judge.control(bool(server.ready), "the cluster DNS has a ready pod"):
         return

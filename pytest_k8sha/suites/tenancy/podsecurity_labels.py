@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.clusters.providers.twin.provider import about
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.fixes.pod_security import set_labels
@@ -43,8 +42,12 @@ MAX_VERSION_LAG = 3
 def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace must enforce the promised level, audit and warn at the restricted level, and pin no old
     version."""
-    is_twin = cluster.state.provider == "twin"
-    minor = pod_variants.minor_of(about(cluster.state).version if is_twin else cluster.capabilities.version)
+    version = cluster.capabilities.version
+    if cluster.state.provider == "twin":
+        from pytest_k8sha.clusters.providers.twin.provider import about
+
+        version = about(cluster.state).version
+    minor = pod_variants.minor_of(version)
     for tenant in tenants:
         for namespace in tenant.namespaces:
             obj = cluster.snapshot.namespace(namespace)
