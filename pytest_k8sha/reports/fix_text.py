@@ -54,7 +54,7 @@ def _pipe(data: object, line: str) -> str:
 def _yaml(data: object, *, sort_keys: bool = False) -> str:
     import yaml
 
-    return yaml.safe_dump(data, sort_keys=sort_keys)
+    return yaml.dump(data, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper), sort_keys=sort_keys)
 
 
 def as_yaml(change: Change) -> str:

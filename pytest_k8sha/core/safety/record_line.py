@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import suppress
 from hashlib import sha256
 from typing import Any, TypedDict, cast
 
@@ -30,10 +31,7 @@ def _number(text: str) -> int | float:
 
 _FIELD_TYPES = {"seq": int, "time": str, "kind": str, "data": dict, "prev": str, "hash": str}
 _DECODER = json.JSONDecoder(parse_int=_number)
-_ENCODER = json.JSONEncoder(
-    ensure_ascii=False, allow_nan=False, sort_keys=True, separators=(",", ":"), check_circular=False
-)
-_WHOLE_FLOAT, _EXPONENT = re.compile(rb"\.0[,}\]]"), re.compile(rb"e[+-]\d+[,}\]]")
+_WHOLE_FLOAT, _EXPONENT = re.compile(rb"\.0[,}\]]"), re.compile(rb"e(?<=\de)[+-]?\d+[,}\]]")
 _ASTRAL = re.compile(rb"[\xf0-\xf4]")
 
 
@@ -86,11 +84,14 @@ def canonical(raw: bytes, line: Line) -> bool:
 
 
 def _canonical_form(content: dict[str, Any]) -> bytes:
-    """The much faster encoder of `json` writes the bytes of RFC 8785, except for whole floats, exponents, and the order
-    of keys with characters beyond U+FFFF. Its result is used only if it has none of these."""
-    raw = _ENCODER.encode(content).encode()
-    if _WHOLE_FLOAT.search(raw) or _EXPONENT.search(raw) or (not raw.isascii() and _ASTRAL.search(raw)):
-        import rfc8785
+    """The much faster orjson writes the bytes of RFC 8785, except for whole floats, exponents, and the order of keys
+    with characters beyond U+FFFF. Its result is used only if it has none of these."""
+    import orjson
 
-        return rfc8785.dumps(content)
-    return raw
+    with suppress(orjson.JSONEncodeError):
+        raw = orjson.dumps(content, option=orjson.OPT_SORT_KEYS)
+        if not (_WHOLE_FLOAT.search(raw) or _EXPONENT.search(raw) or (not raw.isascii() and _ASTRAL.search(raw))):
+            return raw
+    import rfc8785
+
+    return rfc8785.dumps(content)

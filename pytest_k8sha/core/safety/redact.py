@@ -11,7 +11,7 @@ import base64
 import json
 import re
 from collections.abc import Iterable
-from functools import cache, lru_cache
+from functools import lru_cache
 from typing import Any
 from urllib.parse import quote, quote_plus
 
@@ -43,41 +43,42 @@ _REFUSED = r"(?:invalid|unsupported|duplicate) value: "
 """The text with which an API server introduces a quoted value: one of the wrong type (``structured-merge-diff``,
 ``typed/validate.go``), or an invalid one (``apimachinery``, ``field/errors.go``)."""
 _PATTERNS = (
-    (r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY-----|\Z)", MASK),
+    ("private key", r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY-----|\Z)", MASK),
     # The same in base64, as kubeconfigs and Secrets carry it; a certificate begins alike and is no secret.
-    (r"LS0tLS1CRUdJTi(?!BDRVJUSUZJQ0FUR)[A-Za-z0-9+/_=-]+", MASK),
-    (r"eyJ[A-Za-z0-9_-]{4,}\.[A-Za-z0-9_-]{4,}(?:\.[A-Za-z0-9_-]*)?", MASK),
-    (rf"(?i)\b((?:bearer|authorization{_IS}token)\s+)[A-Za-z0-9._~+/=-]{{8,}}", rf"\1{MASK}"),
-    (rf"(?i)\b(authorization{_IS}(?:basic|negotiate)\s+)[^\s\"',]+", rf"\1{MASK}"),
-    (r"(\b[a-zA-Z][a-zA-Z0-9+.-]{0,20}://)(?:[^\s/@\"']+@)+", rf"\1{MASK}@"),
+    ("ls0tls1", r"LS0tLS1CRUdJTi(?!BDRVJUSUZJQ0FUR)[A-Za-z0-9+/_=-]+", MASK),
+    ("eyj", r"eyJ[A-Za-z0-9_-]{4,}\.[A-Za-z0-9_-]{4,}(?:\.[A-Za-z0-9_-]*)?", MASK),
+    ("bearer|token", rf"(?i)\b((?:bearer|authorization{_IS}token)\s+)[A-Za-z0-9._~+/=-]{{8,}}", rf"\1{MASK}"),
+    (r"on\W*[:=]", rf"(?i)\b(authorization{_IS}(?:basic|negotiate)\s+)[^\s\"',]+", rf"\1{MASK}"),
+    ("://", r"(\b[a-zA-Z][a-zA-Z0-9+.-]{0,20}://)(?:[^\s/@\"']+@)+", rf"\1{MASK}@"),
     # Of a Secret, or a variable of a pod. Nothing tells where such a value ends, which may hold braces: the rest of
     # the line goes, and all of the text where Go does not escape the ends of lines.
-    (rf"({_MISFIT})&(?:value\.[^\n]*|.*)", rf"\1{MASK}"),
+    (", got &", rf"({_MISFIT})&(?:value\.[^\n]*|.*)", rf"\1{MASK}"),
     # The whole object, such as a Secret; the reason comes after it.
-    (rf"(?i)(\bpatch: {_REFUSED})(?:({_Q}).*?(?<!\\)\2|.*)", rf"\1{MASK}"),
+    (" value: ", rf"(?i)(\bpatch: {_REFUSED})(?:({_Q}).*?(?<!\\)\2|.*)", rf"\1{MASK}"),
     # The reason may have the value again.
-    (rf"(?i)((?:{_SHORT_FIELDS}|{_LONG_FIELDS})s?(?:\[[^]\s]{{0,99}}\])?: {_REFUSED})[^\n]*", rf"\1{MASK}"),
+    (
+        " value: ",
+        rf"(?i)((?:{_SHORT_FIELDS}|{_LONG_FIELDS})s?(?:\[[^]\s]{{0,99}}\])?: {_REFUSED})[^\n]*",
+        rf"\1{MASK}",
+    ),
     # In quotes up to the same quotes again: a password may have spaces and commas.
-    (rf"(?i)({_SHORT_FIELDS}(?:{_Q})?\s*[:=]\s*({_Q}))(?!\2)[^\n]+?(?=(?<!\\)\2)", rf"\1{MASK}"),
-    (rf"(?i)({_SHORT_FIELDS}{_IS})(?!{_MISFIT}|{_REFUSED})[^\s\"',;&\\]{{3,}}", rf"\1{MASK}"),
+    ("key-data|pass[wp]", rf"(?i)({_SHORT_FIELDS}(?:{_Q})?\s*[:=]\s*({_Q}))(?!\2)[^\n]+?(?=(?<!\\)\2)", rf"\1{MASK}"),
+    ("key-data|pass[wp]", rf"(?i)({_SHORT_FIELDS}{_IS})(?!{_MISFIT}|{_REFUSED})[^\s\"',;&\\]{{3,}}", rf"\1{MASK}"),
     # An environment variable as a pod has it.
     (
+        r"value\W*[:=]",
         rf"(?i)(\bname{_IS}[\w.-]*(?:{_SHORT_FIELDS}|{_LONG_FIELDS})(?:{_Q})?,?\s*(?:{_Q})?value{_IS})[^\s\"',}}\\]+",
         rf"\1{MASK}",
     ),
     # A word after a colon may be plain English here ("token: refused"); a credential is longer.
-    (rf"(?i)((?:{_LONG_FIELDS}){_IS})[A-Za-z0-9._~+/=-]{{16,}}", rf"\1{MASK}"),
+    (r"(?:token|secret|key)\W*[:=]", rf"(?i)((?:{_LONG_FIELDS}){_IS})[A-Za-z0-9._~+/=-]{{16,}}", rf"\1{MASK}"),
 )
-_HINT = re.compile(r"(?i)PRIVATE KEY|LS0tLS1|eyJ|bearer|authoriz|://|passw|passphrase|token|secret|key|, got &|patch: ")
+"""A hint, a pattern and its replacement. Every match has the hint in lower case, which is much faster to search for."""
+_HINT = re.compile(r"ls0tls1|eyj|bearer|author|://|pass[wp]|token|secret|key|, got &|patch: ")
 _IS_SECRET = re.compile(r"\bkind" + _Q + r"?\s*:\s*" + _Q + r"?Secret(?:List)?\b")
 _SECRET_JSON = re.compile(rf"(?:{_Q}|\b)(?:data|stringData)(?:{_Q})?\s*:\s*\{{")
 _QUOTED_OR_BRACE = re.compile(rf"(?<!\\)({_Q}).*?(?<!\\)\1|[{{}}]", re.DOTALL)
 _SECRET_YAML = re.compile(r"^(\s*)(?:-\s+)?(?:data|stringData):\s*(?:#.*)?$")
-
-
-@cache
-def _patterns() -> list[tuple[re.Pattern[str], str]]:
-    return [(re.compile(pattern, re.DOTALL), replacement) for pattern, replacement in _PATTERNS]
 
 
 def mask_spans(text: str, spans: Iterable[tuple[int, int]]) -> str:
@@ -148,12 +149,13 @@ class Redactor:
 
     def _text(self, value: str) -> str:
         value = self._known_out(value)
-        if _HINT.search(value):
+        if _HINT.search(lower := value.casefold()):
             before = value
             if "Secret" in value and _IS_SECRET.search(value):
                 value = _mask_yaml(_mask_json(value))
-            for pattern, replacement in _patterns():
-                value = pattern.sub(replacement, value)
+            for hint, pattern, replacement in _PATTERNS:
+                if re.search(hint, lower):
+                    value = re.sub(pattern, replacement, value, flags=re.DOTALL)
             if value != before:
                 value = self._known_out(value)  # masking may have joined text into a known secret
         return value
@@ -189,6 +191,7 @@ class Redactor:
         secret = kind == "Secret" or (in_secret and "metadata" in value)
         variable = is_credential(str(value.get("name", "")))
         clean: dict[str, Any] = {}
+        text = self._cached_text
         for key, item in value.items():
             if key == "stringData" or (secret and key == "data"):  # a patch of a Secret has no kind
                 item = dict.fromkeys(item, MASK) if isinstance(item, dict) else MASK
@@ -196,10 +199,10 @@ class Redactor:
                 item = self._last_applied(item)
             elif isinstance(item, str) and item and (is_credential(key) or (variable and key == "value")):
                 item = MASK
-            name = self.text(key)
+            name = text(key)
             while name in clean:
                 name += "'"  # two keys that became the same by masking both stay
-            clean[name] = self._value(item, in_secret=listed and key == "items")
+            clean[name] = text(item) if type(item) is str else self._value(item, in_secret=listed and key == "items")
         return clean
 
     def _last_applied(self, item: Any) -> Any:

@@ -110,3 +110,10 @@ def test_a_report_keeps_less_than_its_record_in_memory(tmp_path: Path) -> None:
         tracemalloc.stop()
     assert sum(len(result.findings) for result in model.results) == 1000
     assert peak < record.path.stat().st_size * 0.7
+
+
+def test_a_text_that_resembles_an_exponent_needs_no_slow_encoder(monkeypatch: pytest.MonkeyPatch) -> None:
+    line: Any = json.loads(LINES[0]) | {"data": {"seen": "1 on node-1, 2 on node-2"}}
+    expected = rfc8785.dumps(line)
+    monkeypatch.delattr(rfc8785, "dumps")
+    assert record_line.canonical(expected, line)
