@@ -30,7 +30,7 @@ addopts = --import-mode=importlib --strict-markers --tb=short{quiet}
 """
 QUIET = (
     " -qq --no-header --no-summary -p no:k8sha-terminal -p no:hypothesispytest"
-    " -p pytest_k8sha.plugin.progress_view -p pytest_k8sha.plugin.fast_exit"
+    " -p pytest_k8sha.plugin.progress_view -p pytest_k8sha.plugin.memory"
 )
 """Options for the bundled suites. The report and the summary replace pytest's failure output. The Hypothesis plugin is
 disabled: no suite needs it, and it spends a third of a second on imports at the end of each run."""

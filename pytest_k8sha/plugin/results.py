@@ -38,6 +38,7 @@ class Results:
     def __init__(self, session: Session) -> None:
         self.session = session
         self.results: list[dict[str, Any]] = []
+        """The results without their findings, which only the record has."""
         self.totals: Counter[tuple[str, str, str]] = Counter()
         """The number of results by cluster, suite and verdict."""
         self.unusable: dict[str, dict[str, Any]] = {}
@@ -101,7 +102,7 @@ class Results:
         result = {key: value for key, value in data.items() if key not in {"judged", "chosen"}}
         if self.session.options.filtered:
             result.setdefault("left_out", 0)
-        self.results.append(result)
+        self.results.append({**result, "findings": []})
         self.totals[_total_key(result)] += 1
         self._describe(result["cluster"])
         if result["verdict"] == Verdict.FAILED and self._history:

@@ -83,15 +83,15 @@ class SelectorIndex(Generic[T]):
         self._keys = {key for key, _ in uses} | {
             rule.get("key") for selector, _ in self._items for rule in selector.get("matchExpressions") or []
         }
-        self._matches: dict[frozenset[tuple[str, str]], set[int]] = {}
+        self._matches: dict[tuple[tuple[str, str], ...], tuple[int, ...]] = {}
 
     def matching(self, *label_sets: Mapping[str, str]) -> list[T]:
         """The items whose selector matches any of the sets of labels, in their order."""
         positions: set[int] = set()
         for labels in label_sets if self._items else ():
-            used = frozenset(label for label in labels.items() if label[0] in self._keys)
+            used = tuple(label for label in labels.items() if label[0] in self._keys)
             if used not in self._matches:
                 candidates = (p for term in (None, *_terms(labels)) for p in self._positions.get(term, ()))
-                self._matches[used] = {p for p in candidates if selects(self._items[p][0], labels)}
-            positions |= self._matches[used]
+                self._matches[used] = tuple(p for p in candidates if selects(self._items[p][0], labels))
+            positions.update(self._matches[used])
         return [self._items[position][1] for position in sorted(positions)]

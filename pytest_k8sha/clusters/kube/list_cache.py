@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import orjson
 
+from pytest_k8sha.clusters.kube.objects import controller
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Impact
@@ -31,15 +32,17 @@ class Snapshot:
     _lists: dict[tuple[str, str], dict[str, Objects]] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
     _derived: dict[Hashable, Any] = field(default_factory=dict)
+    _large: dict[Hashable, Any] = field(default_factory=dict)
 
     def list(self, api_version: str, kind: str, namespace: str = "") -> Objects:
         """All objects of a kind, in every namespace or in one. Do not change what it returns.
 
-        The ``managedFields`` of pods and of the group ``apps`` lack ``fieldsV1``, which is half of their size."""
+        The ``managedFields`` of pods and of the group ``apps`` lack ``fieldsV1``, which is half of their size. Pods
+        with a controller have none."""
         with self._lock:
             key = (api_version, kind)
             if key not in self._lists:
-                compact = _Compactor(keep_fields=kind != "Pod" and api_version != "apps/v1")
+                compact = _Compactor(api_version, kind)
                 with garbage_collection.paused():
                     by_namespace = {"": self.client.resource(api_version, kind).list(each_page=compact)}
                 for item in by_namespace[""]:
@@ -80,31 +83,41 @@ class Snapshot:
         cached = next((item for item in listed if item["metadata"]["name"] == name), None)
         return cached or self.client.resource("v1", "Namespace").get(name)
 
-    def derived(self, key: Hashable, compute: Callable[[], T]) -> T:
-        """Returns the result of ``compute``. A read-only run caches it under ``key``. Errors are not cached."""
+    def derived(self, key: Hashable, compute: Callable[[], T], *, large: bool = False) -> T:
+        """Returns the result of ``compute``. A read-only run caches it under ``key``. Errors are not cached.
+        A ``large`` result is only kept until `release`, so it should be computed from what is cached."""
         if not self.read_only:
             return compute()
-        value: T = self._derived[key] if key in self._derived else self._derived.setdefault(key, compute())
+        cache = self._large if large else self._derived
+        value: T = cache[key] if key in cache else cache.setdefault(key, compute())
         return value
+
+    def release(self) -> None:
+        """Drops the large results of `derived`."""
+        self._large = {}
 
     def forget(self) -> None:
         """Clears the cache."""
         with self._lock:
             self._lists.clear()
             self._derived.clear()
+            self.release()
             self.turn += 1
 
 
 class _Compactor:
     """Reduces the pages of one list. Equal parts of their objects become one: the pods of a workload hardly differ."""
 
-    def __init__(self, *, keep_fields: bool) -> None:
-        self._keep_fields = keep_fields
+    def __init__(self, api_version: str, kind: str) -> None:
+        self._has_pods = (api_version, kind) == ("v1", "Pod")
+        self._keep_fields = not self._has_pods and api_version != "apps/v1"
         self._parts: dict[str | bytes, Any] = {}
         self._repeated: dict[str | bytes, Any] = {}
 
     def __call__(self, page: Objects) -> None:
         for item in () if self._keep_fields else page:
+            if self._has_pods and controller(item):
+                item["metadata"].pop("managedFields", None)
             for entry in item["metadata"].get("managedFields") or ():
                 entry.pop("fieldsV1", None)
         with suppress(orjson.JSONEncodeError):  # such a page stays as it is

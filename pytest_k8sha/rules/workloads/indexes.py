@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.clusters.kube.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.errors import ApiError
@@ -15,6 +15,8 @@ from pytest_k8sha.rules.workloads.objects import Object, controller, labels_of, 
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.workload import Workload
+
+T = TypeVar("T")
 
 
 @dataclass
@@ -53,8 +55,17 @@ class Indexes:
         self._templates: dict[str, LabelIndex[Workload]] = {}
         self._pods: dict[str, LabelIndex[Object]] = {}
         self._others: dict[tuple[str, str], defaultdict[str, dict[str, Object]] | None] = {}
-        self.results: dict[tuple[object, int], tuple[Any, Workload]] = {}
-        """The cached results of methods of the inventory, by method and workload."""
+        self.results: defaultdict[object, dict[int, Any]] = defaultdict(dict)
+        """What `result` has cached, by method and by the id of the workload."""
+        self._cached_workloads: dict[int, Workload] = {}  # the references keep their ids from being reused
+
+    def result(self, method: Callable[[Any, Workload], T], owner: object, workload: Workload) -> T:
+        """Returns the result of a method for a workload, and caches it."""
+        results, key = self.results[method], id(workload)
+        if key not in results:
+            self._cached_workloads[key], results[key] = workload, method(owner, workload)
+        result: T = results[key]
+        return result
 
     @cached_property
     def domains(self) -> dict[str, dict[str, str]]:

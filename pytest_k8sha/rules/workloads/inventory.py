@@ -38,7 +38,7 @@ def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
     Skips k8sha's own namespaces. Raises `UsageError` for a given namespace that does not exist.
     """
     chosen = frozenset(namespaces)
-    return cluster.snapshot.derived((Inventory, chosen), partial(_read, cluster, chosen))
+    return cluster.snapshot.derived((Inventory, chosen), partial(_read, cluster, chosen), large=True)
 
 
 def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:

@@ -41,11 +41,7 @@ def _per_workload(method: Callable[[Inventory, Workload], T]) -> Callable[[Inven
 
     @wraps(method)
     def cached(inventory: Inventory, workload: Workload) -> T:
-        results, key = inventory.indexes.results, (method, id(workload))
-        if key not in results:
-            results[key] = method(inventory, workload), workload  # the reference keeps its id from being reused
-        result: T = results[key][0]
-        return result
+        return inventory.indexes.result(method, inventory, workload)
 
     return cached
 

@@ -45,6 +45,7 @@ class Restarts:
         predictions = cluster.snapshot.derived(
             (NextPod, frozenset(namespaces)),
             lambda: [*predict(inventory, partial(is_judged, chosen=namespaces)), *unmanaged_pods.unjudged(inventory)],
+            large=True,
         )
         require(predictions, "workload")
         self.pods = [prediction for prediction in predictions if isinstance(prediction, NextPod)]

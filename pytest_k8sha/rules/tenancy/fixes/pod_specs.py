@@ -22,7 +22,7 @@ CONTROLLERS = {
 
 def read(cluster: Cluster, namespace: str) -> Templates | None:
     """Returns pod templates and pods by a name such as ``Deployment web``; None if they cannot be read."""
-    return cluster.snapshot.derived(("pod templates", namespace), lambda: _read(cluster, namespace))
+    return cluster.snapshot.derived(("pod templates", namespace), lambda: _read(cluster, namespace), large=True)
 
 
 def _read(cluster: Cluster, namespace: str) -> Templates | None:

@@ -85,11 +85,7 @@ def per_workload(build: Callable[[Planner, Workload], T]) -> Callable[[Planner, 
 
     @wraps(build)
     def cached(planner: Planner, workload: Workload) -> T:
-        results, key = planner.inventory.indexes.results, (build, id(workload))
-        if key not in results:
-            results[key] = build(planner, workload), workload
-        result: T = results[key][0]
-        return result
+        return planner.inventory.indexes.result(build, planner, workload)
 
     return cached
 

@@ -108,3 +108,25 @@ def test_only_a_read_only_run_takes_a_namespace_from_the_list(read_only: bool, r
     assert snapshot.namespace("shop")["metadata"] == shop["metadata"]
     snapshot.namespace("new")
     assert len(paths) == requests
+
+
+def test_only_a_pod_without_a_controller_keeps_its_managers() -> None:
+    """A fix names the tool that manages an object, which for the other pods is their controller."""
+    managers = {"managedFields": [{"manager": "argocd-controller"}]}
+    owners = {"ownerReferences": [{"kind": "ReplicaSet", "name": "web", "controller": True}]}
+    pods = [{"metadata": {"name": "a", **managers}}, {"metadata": {"name": "b", **managers, **owners}}]
+    cached = snapshot_of({"items": pods})[0].list("v1", "Pod")
+    assert [pod["metadata"] for pod in cached] == [{"name": "a", **managers}, {"name": "b", **owners}]
+
+
+def test_a_release_drops_only_large_results_and_causes_no_request() -> None:
+    snapshot, paths = snapshot_of({"items": [{"metadata": {"name": "a"}}]})
+
+    def derive() -> list[Any]:
+        return [snapshot.derived(size, lambda: [*snapshot.list("v1", "Pod")], large=size) for size in (False, True)]
+
+    first, second = derive(), derive()
+    snapshot.release()
+    third = derive()
+    assert [a is b for a, b in zip(first * 2, second + third, strict=True)] == [True, True, True, False]
+    assert (third, len(paths)) == (first, 1)

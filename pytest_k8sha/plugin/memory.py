@@ -1,0 +1,43 @@
+"""Decides when memory is freed in the pytest process that `k8sha run` starts."""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import sys
+from collections.abc import Generator
+
+import pytest
+
+from pytest_k8sha.plugin.session import KEY
+
+MANY_OBJECTS = 800_000
+"""Collecting garbage costs more than it saves in a process with fewer objects, which is one with a small cluster."""
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    """pytest keeps each report until the end, but the findings are in the record by now."""
+    if result := getattr(report, "k8sha", None):
+        vars(report)["k8sha"] = {**result, "findings": []}
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, object, object]:
+    """Frees memory between two test files."""
+    outcome = yield
+    if nextitem and nextitem.path != item.path and sys.getallocatedblocks() > MANY_OBJECTS:
+        ends_suite = nextitem.path.parent != item.path.parent
+        fleet = vars(item.config.stash[KEY]).get("fleet", {})  # reading the attribute would create the fleet
+        for cluster in fleet.values() if ends_suite else ():
+            cluster.snapshot.release()
+        gc.collect(2 if ends_suite else 1)
+        if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):  # glibc keeps freed buffers, such as of pages
+            trim(0)
+    return outcome
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_unconfigure() -> None:
+    """Freezes the heap. Otherwise pytest and then Python scan all objects several times, for up to a second."""
+    gc.freeze()
