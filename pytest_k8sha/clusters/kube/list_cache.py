@@ -108,7 +108,7 @@ class Snapshot:
 class _Compactor:
     """Reduces the pages of one list. Equal parts of their objects become one: the pods of a workload hardly differ."""
 
-    def __init__(self, api_version: str, kind: str) -> None:
+    def __init__(self, api_version: str = "", kind: str = "") -> None:
         self._has_pods = (api_version, kind) == ("v1", "Pod")
         self._keep_fields = not self._has_pods and api_version != "apps/v1"
         self._parts: dict[str | bytes, Any] = {}

@@ -105,7 +105,7 @@ class _Parser:
         names: set[tuple[str, str]] = set()
         while len(objects) < count:
             page = [self._object(resource, names) for _ in range(min(PAGE, count - len(objects)))]
-            _Compactor(keep_fields=True)(page)
+            _Compactor()(page)
             objects += redact_all(page)
         return objects
 

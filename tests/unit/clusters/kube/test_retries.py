@@ -64,7 +64,7 @@ def test_shared_parts_change_no_value() -> None:
     """Python takes 1, 1.0 and True for equal; JSON does not."""
     text = json.dumps([{"name": n, "spec": {"ports": [80], "value": [1, True, 1.0, "1"][n % 4]}} for n in range(200)])
     page = json.loads(text)
-    _Compactor(keep_fields=True)(page)
+    _Compactor()(page)
     assert json.dumps(page) == text
     assert page[0]["spec"]["ports"] is page[1]["spec"]["ports"]
 
