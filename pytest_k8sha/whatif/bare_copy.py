@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -42,8 +42,9 @@ _SCHEDULING = (
     "replicationcontrollers",
     *(f"{plural}.storage.k8s.io" for plural in ("storageclasses", "csinodes", "csidrivers")),
 )
+_MUTATING = "mutatingadmissionpolicies.admissionregistration.k8s.io"
 _ABSENT = (
-    *("resourcequotas", "services", "deviceclasses.resource.k8s.io"),
+    *(_MUTATING, "resourcequotas", "services", "deviceclasses.resource.k8s.io"),
     *("csistoragecapacities.storage.k8s.io", "volumeattachments.storage.k8s.io"),
 )
 """Admission or the scheduler would read them in a used copy."""
@@ -80,11 +81,11 @@ def start(source: Source, journal: Journal, used: UsedCopy | None = None) -> Ite
             order = partial(Control(Path(state.place)).order, component=CONTROLLER_MANAGER, member=0)
             order("flag", name="controllers", value="disruption,serviceaccount")
             objects = _for_admission(snapshot)
-            if used and objects == _for_admission(used.snapshot):
+            if used and not used.snapshot[_MUTATING] and objects == _for_admission(used.snapshot):
                 objects = {}
             elif used:
                 faults.kill(APISERVER)
-                used.snapshot = snapshot
+                used.snapshot = replace(snapshot, objects={**snapshot.objects, _MUTATING: []})
             objects |= {name: [] if name in _ABSENT else snapshot[name] for name in (*_ABSENT, *_SCHEDULING)}
             objects["nodes"] = list(map(stripped_objects.node, snapshot["nodes"]))
             if not any(group_of(policy["spec"].get("paramKind") or {}) == "apps" for policy in snapshot[POLICIES]):

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.local import kubeconfigs
 from pytest_k8sha.clusters.providers.local.kubeconfigs import CLIENTS
+from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.layout import Layout, Member
@@ -24,8 +25,6 @@ ETCDCTL, ETCDUTL = "etcdctl", "etcdutl"
 """Not started with a cluster; looked up when a snapshot is taken or restored."""
 KUBECTL = "kubectl"
 PROGRAMS = (ETCD, APISERVER, CONTROLLER_MANAGER, SCHEDULER, KWOK)
-ETCD_SOCKET = "etcd:1"
-"""A socket in the private working folder of the programs. Requests cost much more CPU on etcd's TLS port."""
 SERVICE_RANGE = "10.96.0.0/16"
 HEARTBEAT_LABEL = "k8sha.dev/heartbeat"
 """On a node: ``on`` while kwok renews its lease, ``off`` while it is to look dead."""

@@ -10,6 +10,9 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess
 
+ETCD_SOCKET = "etcd:1"
+"""A socket in the private working folder of the programs. Requests cost much more CPU on etcd's TLS port."""
+
 
 @dataclass(frozen=True)
 class Member:
@@ -134,7 +137,7 @@ def folders_that_go(folder: Path) -> list[Path]:
 
 
 def files_that_go(folder: Path) -> list[Path]:
-    return [folder / "kubeconfig", plan_file(folder), socket_file(folder)]
+    return [folder / "kubeconfig", plan_file(folder), socket_file(folder), folder / "logs" / ETCD_SOCKET]
 
 
 def clean(folder: Path) -> None:

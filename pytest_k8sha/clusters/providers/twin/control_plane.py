@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
 from pytest_k8sha.clusters.providers.base import ClusterState, Request
-from pytest_k8sha.clusters.providers.local.commands import APISERVER, ETCD_SOCKET
+from pytest_k8sha.clusters.providers.local.commands import APISERVER
 from pytest_k8sha.clusters.providers.local.control import Control
+from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import versions
