@@ -58,13 +58,14 @@ class Kind:
         self.engine = engine
 
     def create(self, cluster: str, *, kubeconfig: Path, config: Path, image: str, log: Path, timeout: float) -> None:
-        """Creates a cluster, and retains its nodes on failure so that their logs can be read.
+        """Creates a cluster, and retains its nodes on failure so that their logs can be read. Does not wait for the
+        nodes: kind would start kubectl in a loop without a pause, which slows the start.
 
         kind dies with the calling thread, so creation stops if this process is killed. Raises `ProgramFailed` with the
         tail of its output.
         """
         arguments: list[str | Path] = ["create", "cluster", "--name", cluster, "--kubeconfig", kubeconfig]
-        arguments += ["--config", config, "--retain", "--wait", f"{timeout:.0f}s"]
+        arguments += ["--config", config, "--retain"]
         arguments += ["--image", image] if image else []
         before = log.stat().st_size if log.exists() else 0
         program = processes.start(

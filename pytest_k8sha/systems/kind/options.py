@@ -21,6 +21,13 @@ _KUBEADM_TIMEOUTS = {
 """kubeadm gives an API server one minute for its first write, which is not enough when a machine starts several
 clusters at once."""
 
+_CONTROLLERS = {
+    "kind": "ClusterConfiguration",
+    "controllerManager": {"extraArgs": {"kube-api-qps": "400", "kube-api-burst": "800"}},
+}
+"""With its default of 20 requests a second, the controller manager needs seconds to create the accounts of its
+controllers, and no pod starts before that. Without an apiVersion, the patch applies to each version of kubeadm."""
+
 
 def _dashes(name: str) -> str:
     return name.replace("_", "-")
@@ -92,6 +99,7 @@ class KindOptions(BaseModel):
             patch = {"kind": "InitConfiguration", "nodeRegistration": {"taints": []}}
             nodes[0]["kubeadmConfigPatches"].append(json.dumps(patch))
         cluster: dict[str, Any] = {"kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4", "nodes": nodes}
+        cluster["kubeadmConfigPatches"] = [json.dumps(_CONTROLLERS)]
         if self.subnet:  # nodes take a /24 each from the start, so those of kind's own 10.244.0.0/16 stay below
             cluster["networking"] = {"podSubnet": f"10.244.{32 * self.subnet}.0/19"}
         return json.dumps(cluster, indent=1)

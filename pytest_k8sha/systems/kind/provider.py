@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Faults, Prerequisite, Request
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.core import clock, files, processes, wait
@@ -262,13 +263,20 @@ class KindProvider(Provider):
         request.progress(f"waiting for {node_count} nodes")
         left = max(deadline.left, 5.0)
         goal = f"{node_count} nodes are Ready"
-        wait.eventually(lambda: _ready(client), what=goal, timeout=left, accept=lambda n: n == node_count)
+        wait.eventually(lambda: _ready(client), what=goal, timeout=left, growth=1, accept=lambda n: n == node_count)
         accounts = "/api/v1/namespaces/default/serviceaccounts/default"
         wait.eventually(lambda: client.get(accounts), what="the default ServiceAccount exists", timeout=left)
+
+        def unready() -> list[str]:
+            _request_probes(client)
+            return _unready(client)
+
         wait.eventually(
-            lambda: _unready(client),
+            unready,
             what="the cluster's system pods, including DNS, are ready",
             timeout=max(deadline.left, 5.0),
+            interval=0.2,
+            growth=1,
             accept=lambda names: not names,
             describe=lambda names: f"not ready: {', '.join(names)}",
         )
@@ -311,7 +319,7 @@ class KindProvider(Provider):
 
 
 def _client(folder: Path) -> Client:
-    """The administrator's client, for the provider's own reads."""
+    """The administrator's client, for the provider's own requests."""
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.kubeconfig import load
     from pytest_k8sha.core.model import Run
@@ -319,7 +327,7 @@ def _client(folder: Path) -> Client:
 
     private = folder / "private"
     private.mkdir(mode=0o700, exist_ok=True)
-    guard = Guard("kind", Impact.OBSERVE, Run(id="provider", owner="provider", expires=0))
+    guard = Guard("kind", Impact.DISRUPT, Run(id="provider", owner="provider", expires=0))
     connector = load(folder / "kubeconfig").connector(private)
     return Client(connector, guard=guard, private=private, who="kubernetes-admin")
 
@@ -327,6 +335,16 @@ def _client(folder: Path) -> Client:
 def _ready(client: Client) -> int:
     """Counts the nodes that accept pods."""
     return sum(map(accepts_pods, client.get("/api/v1/nodes")["items"]))
+
+
+def _request_probes(client: Client) -> None:
+    """Annotates the DNS pods that run but are not ready. The kubelet probes such a pod whenever it changes, and
+    otherwise only every 10 seconds."""
+    pods = "/api/v1/namespaces/kube-system/pods"
+    patch = json.dumps({"metadata": {"annotations": {"k8sha.dev/probed": str(clock.epoch())}}}).encode()
+    for pod in client.get(pods, labelSelector="k8s-app=kube-dns", fieldSelector="status.phase=Running")["items"]:
+        if not is_ready(pod):
+            client.request("PATCH", f"{pods}/{name_of(pod)}", body=patch, content_type="application/merge-patch+json")
 
 
 def _unready(client: Client) -> list[str]:

@@ -73,6 +73,13 @@ def test_the_configuration_for_kind() -> None:
     assert {"taints": []} in [patch.get("nodeRegistration") for patch in patches]
 
 
+def test_the_controller_manager_is_not_throttled() -> None:
+    """In every version of kubeadm: kind drops a patch for another apiVersion."""
+    (patch,) = map(json.loads, json.loads(KindOptions().configuration())["kubeadmConfigPatches"])
+    assert "apiVersion" not in patch
+    assert int(patch["controllerManager"]["extraArgs"]["kube-api-qps"]) > 20
+
+
 def test_a_single_node_is_left_to_kind() -> None:
     """Kind takes the taint from the only node by itself, and fails when it is not there."""
     assert "taints" not in KindOptions(nodes=1).configuration()

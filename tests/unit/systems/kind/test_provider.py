@@ -294,6 +294,22 @@ def test_a_cluster_waits_for_what_its_nodes_need() -> None:
     assert provider._unready(client) == ["kube-system/other", "kube-system/kube-proxy", "kube-system/new"]
 
 
+def test_only_dns_pods_that_are_not_ready_are_probed_again() -> None:
+    """Each attempt changes the pod, because the kubelet ignores a patch that changes nothing."""
+    pods = [
+        {"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": ready}]}}
+        for name, ready in (("ready", "True"), ("starting", "False"))
+    ]
+    sent = []
+    client: Any = SimpleNamespace(
+        get=lambda *_, **__: {"items": pods}, request=lambda _, path, body, **__: sent.append((path, body))
+    )
+    provider._request_probes(client)
+    provider._request_probes(client)
+    assert [path.rpartition("/")[2] for path, _ in sent] == ["starting", "starting"]
+    assert sent[0][1] != sent[1][1]
+
+
 def test_frozen_groups_of_a_container_are_thawed(tmp_path: Path) -> None:
     """What a killed runtime left frozen is thawed; the groups above it, and those of others, are not touched."""
     name = "f" * 64
