@@ -47,8 +47,9 @@ _ENDS_BEFORE_READY = 3
 whose members may need longer to find each other on a busy machine; etcd itself depends on nothing."""
 _POLL_INTERVAL = 0.1
 _PROBE_INTERVAL = 0.6
-"""Seconds between health probes of each API server; each costs a handshake. A killed server is detected immediately, by
-its connections."""
+"""Seconds between health probes of each API server. A killed server is detected immediately, by its connections."""
+_PROBES_PER_CONNECTION = 8
+"""A handshake costs more than a probe, but only a new connection shows an expired certificate."""
 _STARTUP_PROBE_TIMEOUT = 5.0
 """The probe timeout in seconds during startup, when the machine is busy: an aborted probe costs another handshake."""
 
@@ -209,9 +210,11 @@ class Supervisor:
 
     async def _watch_members(self) -> None:
         failed_probes = dict.fromkeys(self._members, 0)
+        probes = 0
         while not self._down.is_set():
-            started = clock.now()
-            answers = await asyncio.gather(*(self._prober.ready(port) for port in self._members))
+            started, probes = clock.now(), probes + 1
+            keep = probes % _PROBES_PER_CONNECTION != 0
+            answers = await asyncio.gather(*(self._prober.ready(port, keep=keep) for port in self._members))
             for port, text in zip(self._members, answers, strict=True):
                 failed_probes[port] = failed_probes[port] + 1 if text else 0
                 # Two slow responses are tolerated, and if no member responds the machine is slow: a slow member is
