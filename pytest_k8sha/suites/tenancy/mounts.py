@@ -19,7 +19,7 @@ from pytest_k8sha.rules.tenancy.access import Pair, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE
 from pytest_k8sha.rules.tenancy.subjects import about_persona, about_tenant
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.forbidden_requests import forbid, pod_creation, positive_control, review
+from pytest_k8sha.suites.tenancy.forbidden_requests import forbid, pod_creation, positive_control
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
@@ -224,8 +224,8 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
             return
         for role, persona in tenant.personas.items():
             pairs = [Pair("create", *kind) for kind in POD_CREATING_KINDS]
-            creatable = [pair.resource for pair in pairs if review(persona, pair, tenant.namespace)[0]]
-            reads = review(persona, Pair("get", "", "secrets"), tenant.namespace)[0]
+            creatable = [pair.resource for pair in pairs if persona.may(**vars(pair), namespace=tenant.namespace)[0]]
+            reads = persona.may("get", resource="secrets", namespace=tenant.namespace)[0]
             rows.append(
                 {
                     "tenant": tenant.name,
