@@ -67,6 +67,7 @@ class Wait:
             self._look,
             what=f"{self.target} {self.goal.description}",
             timeout=timeout,
+            growth=1.15,  # most pods start within a few seconds
             accept=lambda look: look.reached,
             describe=self._describe,
         ).obj

@@ -218,6 +218,7 @@ class Probe:
             steady,
             what=condition,
             timeout=timeout,
+            interval=0.03,
             accept=enough,
             describe=lambda now: f"{len(now[0])} successes in a row; {self._last()}",
         )

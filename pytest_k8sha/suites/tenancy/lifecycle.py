@@ -327,7 +327,7 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, d
         return "stuck" if _holders(cluster, namespace) else ""
 
     try:
-        end = eventually(gone_or_stuck, what=f"namespace {namespace} is gone", timeout=deadline.left, interval=0.1)
+        end = eventually(gone_or_stuck, what=f"namespace {namespace} is gone", timeout=deadline.left, interval=0.03)
     except WaitTimeout:
         end = "stuck"
     judge = about(judge.within(namespace), tenant, ObjectRef.for_namespace(namespace))
