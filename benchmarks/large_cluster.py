@@ -4,7 +4,6 @@ usage: python -m benchmarks.large_cluster [TENANTS…]      (default: 5 50)
 
 A tenant has 20 nodes, 4 namespaces, 40 Deployments and 200 pods. Real controllers make one tenant. Its objects are
 then copied into the etcd of a second cluster, whose controllers leave them alone: 50 tenants take seconds so.
-The targets at 50 tenants are 60 s, 300 MB, linear growth, and at most 1.1 times a bystander's p99.
 """
 
 from __future__ import annotations
@@ -127,6 +126,12 @@ def bystander(cluster: Cluster, going: Callable[[], bool]) -> float:
     return statistics.quantiles(latencies, n=100, method="inclusive")[98]
 
 
+def requests(cluster: Cluster, run_id: str) -> list[dict[str, Any]]:
+    """The audit events of a run's requests."""
+    with cluster.provider.logs(cluster.state)["audit-0"].open() as log:
+        return [json.loads(line) for line in log if run_id in line and "ResponseComplete" in line]
+
+
 def measure(cluster: Cluster, out: Path) -> float:
     """Prints the figures of one `k8sha run` without a mapping, and returns its CPU seconds."""
     rest = clock.Deadline(20)
@@ -148,14 +153,11 @@ def measure(cluster: Cluster, out: Path) -> float:
     wall, cpu, megabytes = deadline.spent, sum(psutil.Process().cpu_times()[2:4]) - before, max(memory) / 1e6
     model = reports.load([out / "record.jsonl"])
     assert any(r.check == "TEN-ACC-001" and r.verdict != "not evaluated" for r in model.results), "no tenant was judged"
-    print(
-        f"  {wall:.0f} s ({wall / 60:.2f} of the target), {cpu:.1f} CPU s, {megabytes:.0f} MB ({megabytes / 300:.2f})"
-    )
+    print(f"  {wall:.0f} s, {cpu:.1f} CPU s, {megabytes:.0f} MB")
     print(f"  a bystander's p99: {quiet * 1000:.1f} ms alone, {busy * 1000:.1f} ms beside the run ({busy / quiet:.2f})")
     print("  verdicts:", {str(verdict): count for verdict, count in model.totals.counts.items()})
     print("  slowest:", [(r.check, round(r.duration, 1)) for r in sorted(model.results, key=lambda r: -r.duration)[:8]])
-    with cluster.provider.logs(cluster.state)["audit-0"].open() as log:
-        events = [json.loads(line) for line in log if model.runs[0].id in line and "ResponseComplete" in line]
+    events = requests(cluster, model.runs[0].id)
     lists = Counter(event["objectRef"]["resource"] for event in events if event["requestURI"].endswith("?limit=500"))
     print(f"  {len(events):,} requests; listed more than once:", {name: n for name, n in lists.items() if n > 1})
     return cpu

@@ -1,33 +1,20 @@
-"""The time and memory that rehearsals take on a large cluster.
+"""A large cluster for rehearsals, which runs only etcd and the API server.
 
-usage: python -m benchmarks.whatif [all:NODES | zones:NODES]…      (default: all:100 zones:1000)
-
-`all` runs `k8sha whatif`: every zone, every node and the upgrade. `zones` runs only AVL-WIF-001. The targets are 60 s
-for all:100, and 300 s and 500 MB for zones:1000.
-
-The source has ten pods for each node, placed at random, so hardly any two nodes are equivalent. Of its workloads, a
-third have a budget, a quarter a spread constraint, and a tenth zonal volumes. It runs only etcd and the API server.
+It has ten pods for each node, placed at random, so hardly any two nodes are equivalent. Of its workloads, a third have
+a budget, a quarter a spread constraint, and a tenth zonal volumes.
 """
 
 from __future__ import annotations
 
+import ipaddress
 import itertools
 import random
-import sys
-import tempfile
 import uuid
-from collections import Counter, defaultdict
-from contextlib import suppress
-from pathlib import Path
+from collections import defaultdict
 from typing import TYPE_CHECKING
 
-import psutil
-
-from benchmarks.large_cluster import local_cluster
-from pytest_k8sha import reports
 from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, SCHEDULER
 from pytest_k8sha.clusters.providers.twin.store import Store
-from pytest_k8sha.core import clock, processes
 from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif import source_objects as build
 from tests.integration.whatif.source_objects import ZONE, Object, manifest
@@ -40,7 +27,8 @@ if TYPE_CHECKING:
 ZONES = ("eu-1a", "eu-1b", "eu-1c")
 PODS_PER_NODE, WORKLOADS_PER_NAMESPACE = 10, 10
 STARTED = "2026-01-01T00:00:00Z"
-COMMANDS = {"all": (["whatif"], []), "zones": (["run", "AVL-WIF-001"], ["--", "--k8sha-whatif"])}
+POD_NAME = "statefulset.kubernetes.io/pod-name"
+POD_ADDRESSES = ipaddress.ip_network("10.128.0.0/9").hosts()
 
 
 def stored(obj: Object, **status: object) -> Object:
@@ -79,9 +67,15 @@ def running_pod(owner: Object, ordinal: int, node: str, volumes: list[Object]) -
     }
     state = {"ready": True, "state": {"running": {"startedAt": STARTED}}, "containerID": f"containerd://{uuid.uuid4()}"}
     path = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}-{ordinal}"
+    labels, address = template["metadata"]["labels"], str(next(POD_ADDRESSES))
+    if owner["kind"] == "StatefulSet":  # without these, the controller of a twin replaces the pod
+        name = path.partition("/")[2]
+        labels = labels | {"controller-revision-hash": owner["status"]["updateRevision"], POD_NAME: name}
+        spec["hostname"] = name
     return stored(
-        build.owned_by(owner, manifest("v1", "Pod", path, template["metadata"]["labels"], spec=spec)),
+        build.owned_by(owner, manifest("v1", "Pod", path, labels, spec=spec)),
         phase="Running",
+        podIP=address,
         startTime=STARTED,
         conditions=conditions("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled"),
         containerStatuses=[{"name": c["name"], "image": c["image"], **state} for c in spec["containers"]],
@@ -98,6 +92,8 @@ def application(number: int, namespace: str, nodes: list[Object], rng: random.Ra
     kind, spec = (
         ("StatefulSet", {"volumeClaimTemplates": [build.claim_template()]}) if is_stateful else ("Deployment", {})
     )
+    if is_stateful:
+        counts |= dict.fromkeys(("currentRevision", "updateRevision"), f"{name}-6d5f8c7b9")
     owner = stored(build.workload(kind, path, pod, replicas=replicas, **spec), **counts)
     yield from (owner, build.service(path, clusterIP="None"), manifest("v1", "ConfigMap", path, data={"MODE": "live"}))
     if not is_stateful:
@@ -146,52 +142,4 @@ def fill(cluster: Cluster, size: int) -> None:
         store.put(resource, items)
     faults.start(APISERVER)
     eventually(lambda: cluster.client.get("/readyz"), what="the source is ready", timeout=400)
-    pods = eventually(cluster.resource("v1", "Pod").list, what="the source lists its pods", timeout=400)
-    print(f"{size:,} nodes, {len(pods):,} pods, {len(by_resource['services']):,} workloads")
-
-
-def measure(cluster: Cluster, mode: str, folder: Path) -> None:
-    """Samples the memory of the command and its descendants five times a second."""
-    (command, rest), log = COMMANDS[mode], folder / "log"
-    options = [f"--cluster=large=context,kubeconfig={cluster.state.kubeconfig}", f"--out={folder / 'out'}"]
-    deadline, peak = clock.Deadline(1800), Counter[str]()
-    program = processes.start(
-        [sys.executable, "-m", "pytest_k8sha.cli", *command, *options, *rest], log=log, die_with_parent=True
-    )
-    root, python = psutil.Process(program.pid), psutil.Process().exe()
-    while program.code is None and not deadline.passed:
-        memory = Counter[str]()
-        with suppress(psutil.Error):
-            for process in (root, *root.children(recursive=True)):
-                with suppress(psutil.Error):
-                    memory["k8sha" if process.exe() == python else "the copy"] += process.memory_info().rss
-        peak |= memory
-        clock.pause(0.2)
-    print(
-        f"  {mode}: {deadline.spent:.0f} s; peak RSS:",
-        ", ".join(f"{name} {rss / 1e6:.0f} MB" for name, rss in peak.items()),
-    )
-    assert program.code is not None, "the command did not finish"
-    assert (folder / "out" / "record.jsonl").exists(), log.read_text()
-    rehearsed = 0
-    for result in reports.load([folder / "out" / "record.jsonl"]).results:
-        rehearsed += bool(scenarios := len(result.tables.get("whatif scenarios", [])))
-        causes = dict(Counter(finding.code for finding in result.findings if finding.code))
-        print(f"  {result.check}: {result.verdict}, {result.duration:.1f} s, {scenarios} scenarios, {causes}")
-    assert rehearsed == (3 if mode == "all" else 1), log.read_text()
-
-
-def main(cases: list[str]) -> None:
-    for mode, _, size in (case.partition(":") for case in cases):
-        if mode not in COMMANDS or not size.isdecimal():
-            sys.exit(__doc__)
-        with (
-            tempfile.TemporaryDirectory(prefix="k8sha-bench-") as base,
-            local_cluster(Path(base), "large", nodes=0, audit="none") as cluster,
-        ):
-            fill(cluster, int(size))
-            measure(cluster, mode, Path(base))
-
-
-if __name__ == "__main__":
-    main(sys.argv[1:] or ["all:100", "zones:1000"])
+    eventually(cluster.resource("v1", "Pod").list, what="the source lists its pods", timeout=400)
