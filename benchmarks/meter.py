@@ -40,7 +40,7 @@ with open(sys.argv[1], "w") as file:
 
 @dataclass(frozen=True)
 class Cost:
-    """Seconds of wall time, CPU seconds of all processes, and the peak resident memory of the Python processes."""
+    """Seconds of wall time, CPU seconds of all processes, and the peak sum of the Python processes' resident sets."""
 
     wall: float
     cpu: float

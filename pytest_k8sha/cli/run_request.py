@@ -73,7 +73,8 @@ class RunRequest:
             *[f"--k8sha-team-label={key}" for key in self.team_label],
             *([f"--k8sha-impact={self.impact}"] if self.impact else []),
             f"--k8sha-out={folder}",
-            *["-p", "no:k8sha-todo-list", "-p", "no:k8sha-report"],
+            *["-p", "no:k8sha-todo-list"],
+            *([] if pytest_args else ["-p", "no:k8sha-report"]),  # the arguments may include --k8sha-compare
             *[f"--k8sha-compare={file}" for file in earlier],
             *(["--k8sha-keep=always"] if self.keep else []),
             *(["-n", workers] if workers is not None else unused),
@@ -90,7 +91,13 @@ class RunRequest:
             interruption.hold()  # an interrupted run gets its report too
             model = load([record]) if record.exists() and code != 4 else None
             outcome = Outcome(record, model, self.fail_on, earlier, accepted) if model else None
-            page = outcome and outcome.page
+            try:
+                page = outcome and outcome.page
+            finally:
+                if model and (self.sarif or self.junit or self.openreports):
+                    from pytest_k8sha.reports import exports
+
+                    exports.write(model, sarif=self.sarif, junit=self.junit, openreports=self.openreports)
         status = pytest_process.exit_code(code, model, interrupted=interrupted)
         finished = status in {0, 1, NOTHING_EVALUATED, INTERRUPTED}
         if quiet and not finished and code != 4 and not (model and model.missing):
@@ -101,10 +108,6 @@ class RunRequest:
             return status, None
         if code < 0:
             console.note(f"pytest was killed by signal {-code}; `k8sha recover` removes what it left behind")
-        if self.sarif or self.junit or self.openreports:
-            from pytest_k8sha.reports import exports
-
-            exports.write(outcome.model, sarif=self.sarif, junit=self.junit, openreports=self.openreports)
         final_code = outcome.exit_code(status)
         if self.as_json:
             from pytest_k8sha.reports import as_json as data
