@@ -129,7 +129,7 @@ class Setups:
         """The restore plan of the good set-up with the mutant's parts, and its backups, damaged."""
         backups = folder / "backups"
         backups.mkdir()
-        given = GOOD_PLAN if mutant.name == "good" else mutant.plan
+        given = GOOD_PLAN if mutant.name == "good" and not mutant.plan else mutant.plan
         text = json.dumps(given)
         for name in (name for name in SNAPSHOTS if name in text):
             shutil.copy(self.snapshots / name, backups)

@@ -12,7 +12,8 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.mutants import Mutant
 from tests import detection
-from tests.mutants.rig import OPTIONS, PATIENT, Rig
+from tests.mutants.rig import HOMES, OPTIONS, PATIENT, Rig
+from tests.mutants.setups import GOOD_PLAN
 
 SAMPLES = {
     "tenancy": ["view-everywhere", "quota-no-limits"],
@@ -25,10 +26,13 @@ SAMPLES = {
 
 @pytest.fixture(scope="module")
 def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
-    """With one control-plane member instead of three: none of these checks needs more, and each costs CPU time."""
+    """With one control-plane member instead of three, and one cluster for tenancy and failover: none of these checks
+    needs more, and each API server costs CPU time."""
     with pytest.MonkeyPatch.context() as patch:
         for suite in ("availability", "restore"):
             patch.setitem(OPTIONS, suite, {**PATIENT, "nodes": 3})
+        patch.setitem(OPTIONS, "tenancy", OPTIONS["failover"])
+        patch.setitem(HOMES, "failover", "tenancy")
         with closing(Rig(tmp_path_factory.mktemp("rig"))) as small:
             yield small
 
@@ -43,6 +47,7 @@ def runs(rig: Any) -> dict[str, Any]:
         broken = [catalogue[f"{suite}/{name}"] for name in names]
         checks = sorted({check for mutant in broken for check in mutant.checks})
         good = Mutant(title="the good set-up", checks=checks, name="good", suite=suite)
+        good.plan = {"manifests": GOOD_PLAN["manifests"]} if suite == "restore" else {}  # no S3 service is needed
         started[suite] = broken, rig.submit(suite, rig.mutant, good), rig.submit(suite, batches[suite], broken)
     return started
 
