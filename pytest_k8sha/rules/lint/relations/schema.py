@@ -9,7 +9,7 @@ from pathlib import Path
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import EnvironmentFailure
-from pytest_k8sha.core.registry import systems
+from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.rules.lint.engine.finding import Severity  # noqa: TC001
 
 FILE_NAME = "relations.yaml"
@@ -123,9 +123,15 @@ def read(file: Path) -> list[Declared]:
         raise EnvironmentFailure(f"invalid relations: {error}", value=str(file), remedy=remedy) from error
 
 
+@cache
+def _text_of(system: System) -> tuple[Path, str]:
+    """Returns the system's file and its text, which is empty if there is no such file."""
+    file = system.fixtures.with_name(FILE_NAME)
+    return file, file.read_text() if file.is_file() else ""
+
+
 def declared_for(groups: Collection[str]) -> list[Declared]:
     """Returns the relations of Kubernetes, and those of each system whose file mentions one of the custom groups."""
-    files = [system.fixtures.with_name(FILE_NAME) for system in systems()] if groups else []
-    texts = {file: file.read_text() for file in files if file.is_file()}
+    texts = dict(map(_text_of, systems() if groups else ()))
     mentioned = [file for file, text in texts.items() if any(f".{group}" in text for group in groups)]
     return [entry for file in (KUBERNETES, *mentioned) for entry in read(file)]
