@@ -42,10 +42,15 @@ class Lane:
     port: int = 0
     skips: bool = True
     after: str = ""
+    ignore: tuple[str, ...] = ()
 
     @property
     def paths(self) -> tuple[str, ...]:
         return (*self.tests, *self.code)
+
+    def selects(self, file: str) -> bool:
+        """Whether pytest collects the tests of this file."""
+        return file.startswith(self.tests) and not file.startswith(self.ignore)
 
     def depends_on(self, file: str) -> bool:
         """Whether a change of this file may change the lane's result. Outside of the quick lanes, pages of the manual,
@@ -75,7 +80,8 @@ class Lane:
         if not self.tests:
             return [*self.command]
         watched = ["-p", "ci.watch", f"--watch-log={log}"]
-        return [*self.command, "-q", "-ra", *watched, *self.tests, *self.words]
+        ignored = [f"--ignore={path}" for path in self.ignore]
+        return [*self.command, "-q", "-ra", *watched, *ignored, *self.tests, *self.words]
 
 
 @cache
@@ -118,13 +124,14 @@ def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:
 
 
 def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:
-    """The lanes of these names and groups, the widest and longest first: the others fit in beside them. Raises
-    `LookupError`."""
-    groups = {lane.group for lane in lanes.values()}
+    """The lanes of these names and groups, the widest and longest first: the others fit in beside them. ``unit`` names
+    every lane ``unit/…``. Raises `LookupError`."""
+    names = {lane: {lane.name, lane.name.partition("/")[0], lane.group} for lane in lanes.values()}
+    groups = {name for lane_names in names.values() for name in lane_names} - lanes.keys()
     unknown = [word for word in words if word not in {*lanes, *groups}]
     if unknown:
         raise LookupError(f"there is no lane {', '.join(unknown)}; there are: {', '.join([*sorted(groups), *lanes])}")
-    selected = [lane for lane in lanes.values() if {lane.name, lane.group} & set(words)]
+    selected = [lane for lane in lanes.values() if names[lane] & set(words)]
     return sorted(selected, key=lambda lane: (-max(lane.places, 1), -lane.seconds))
 
 

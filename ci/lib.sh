@@ -41,12 +41,13 @@ install() {
   "$python" -m pip install --quiet --disable-pip-version-check "$@"
 }
 
-# environment EXTRA: makes .venv where it is absent or of another state of pyproject.toml. The extra `dev` has all others.
+# environment EXTRA: makes .venv where it is absent or of another state of pyproject.toml. The extra `dev` has all others,
+# and `test` all but `dev`.
 environment() {
   local python stamp state
   state=$(cksum < pyproject.toml) stamp="$1 $state"
   if [ -x .venv/bin/k8sha ]; then
-    case $(cat .venv/.k8sha-stamp 2> /dev/null) in "$stamp" | "dev $state") return ;; esac
+    case $(cat .venv/.k8sha-stamp 2> /dev/null) in "$stamp" | "dev $state") return ;; "test $state") [ "$1" = dev ] || return 0 ;; esac
   fi
   if [ ! -x .venv/bin/python ]; then
     python=$(find_python)

@@ -39,8 +39,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """All that was loaded by now stays to the end: Python need not look for garbage in it again and again."""
+    """All that was loaded by now stays to the end: Python need not look for garbage in it again and again. A test
+    may make 20,000 objects, instead of 700, before Python looks among those."""
     gc.freeze()
+    gc.set_threshold(20_000)
     gc.enable()
 
 

@@ -5,9 +5,14 @@ from __future__ import annotations
 import os
 import shutil
 import tomllib
+from functools import cache
 from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
+
+from pytest_k8sha.core import garbage_collection
 
 SOURCES = tomllib.loads((Path(__file__).parents[1] / "ci/test-data.toml").read_text("utf-8"))["source"]
 NOT_PUBLISHED = ("../handbook", "clusters/public-charts.jsonl")
@@ -29,6 +34,13 @@ def data(name: str) -> Path:
             + ("; run ci/test-data" * is_downloaded(name))
         )
     return Path(folder) / name
+
+
+@cache
+@garbage_collection.paused()
+def documents(file: Path) -> list[Any]:
+    """The documents of a large YAML file, such as one with CRDs. The tests share them, and must not change them."""
+    return [document for document in yaml.load_all(file.read_text(), yaml.CSafeLoader) if document]
 
 
 def program(name: str) -> Path:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 
+import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 THOROUGH = os.environ.get("K8SHA_HYPOTHESIS") == "thorough"
 """Whether many examples are wanted, for minutes instead of seconds."""
@@ -15,9 +17,18 @@ def examples(few: int, many: int) -> settings:
     return settings(max_examples=many if THOROUGH else few)
 
 
+def seeds(few: int, many: int) -> list[object]:
+    """The seeds of a test with random input. The first quarter runs in the quick lanes, the rest in unit/slow."""
+    numbers = range(many if THOROUGH else few)
+    return [pytest.param(seed, marks=[] if seed < few / 4 else [pytest.mark.slow]) for seed in numbers]
+
+
 def load_profile() -> None:
     """What holds for every test that says nothing else. A busy machine is slow; that says nothing about the code.
-    Only a thorough run draws new examples."""
+    Only a thorough run draws new examples, and also takes values from the constants of all imported modules: to parse
+    them takes seconds, and the examples then depend on which other tests were collected."""
+    if not THOROUGH and hasattr(providers, "_local_constants"):  # Hypothesis has no setting for it
+        providers._get_local_constants = lambda: providers._local_constants
     most = 1000 if THOROUGH else 20
     settings.register_profile(
         "k8sha",

@@ -50,13 +50,15 @@ def test_each_test_has_one_lane() -> None:
     known = lanes.load().values()
     for path in (ROOT / "tests").rglob("test_*.py"):
         file = str(path.relative_to(ROOT))
-        owners = [lane for lane in known if file.startswith(lane.tests) and lane.group != "versions"]
+        owners = [lane for lane in known if lane.selects(file) and lane.group != "versions"]
         markers = sorted(lane.words[1] if lane.words[:1] == ("-m",) else "" for lane in owners)
         allowed = [[""], ["not proof", "proof"]]
         if re.search(r"(?m)^pytestmark = pytest\.mark\.proof", path.read_text()):
             allowed = [["proof"]]
         elif not re.search(r"mark\.proof|mutants\.proofs", path.read_text()):
             allowed.append(["not proof"])
+        if file.startswith("tests/unit/"):
+            allowed = [["not slow", "slow"]]
         assert "data" in path.parts or markers in allowed, file
     assert [path for lane in known for path in lane.paths if not any(ROOT.glob(f"{path}*"))] == []
 
@@ -97,7 +99,7 @@ def test_lanes_go_by_name_and_group() -> None:
     known = lanes.load()
     for word in ("lint", "types", "unit", "plugin", "integration", "required", "proofs", "mutants", "kind"):
         assert lanes.chosen(known, [word]) != []
-    assert {lane.name for lane in lanes.chosen(known, ["mutants", "unit"])} > {"unit", "matrix"}
+    assert {lane.name for lane in lanes.chosen(known, ["mutants", "unit"])} > {"unit/rules", "unit/slow", "matrix"}
     with pytest.raises(LookupError, match=r"no lane unti; there are: .*unit"):
         lanes.chosen(known, ["unti"])
 
@@ -114,7 +116,7 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
     noticed += ["tests/integration/test_production.py", "tests/integration/test_guard_audit.py"]
     unnoticed = ["README.md", "docs/drills.md", "tests/kind/test_serving.py", "tests/kind/serving_stage.py"]
     assert [*filter(known["production"].depends_on, noticed + unnoticed)] == noticed
-    assert all(map(known["unit"].depends_on, unnoticed))
+    assert all(map(known["unit/rules"].depends_on, unnoticed))
 
 
 def test_a_comment_makes_no_dependency() -> None:

@@ -22,6 +22,7 @@ def test_made_pages_are_fresh() -> None:
     assert done.code == 0, done.stderr
 
 
+@pytest.mark.slow
 def test_the_site_builds_and_loads_nothing_from_other_hosts(tmp_path: Path) -> None:
     """A broken link or anchor, or a page that is not in the navigation, fails the build. `tests/boundary` fails the
     test if the build connects to another host."""

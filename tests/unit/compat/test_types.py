@@ -38,6 +38,7 @@ def target(stub: Path) -> str:
     return str(name)
 
 
+@pytest.mark.slow
 def test_mypy_accepts_the_imports_of_the_manual(tmp_path: Path) -> None:
     """The modules are found, and have the names. Only those behind the stubs are read, which is quick."""
     config = ["[mypy]", "strict = True", "follow_imports = skip"]

@@ -89,10 +89,11 @@ def judged(objects, checks):
     return findings
 
 
+@pytest.mark.parametrize("step", [10, pytest.param(1, marks=pytest.mark.slow)], ids=["every-tenth", "all"])
 @pytest.mark.parametrize("owner", OWNERS)
-def test_the_linter_prints_no_canary_and_its_findings_stay(owner):
+def test_the_linter_prints_no_canary_and_its_findings_stay(owner, step):
     leaks, lost = {}, {}
-    for name, (objects, _) in of(owner).items():
+    for name, (objects, _) in list(of(owner).items())[::step]:
         valid, invalid = Canaries(), Canaries(keep_valid=False)
         result = lint(valid.plant(objects))
         leaks |= valid.leaks(printed(result)) | invalid.leaks(printed(lint(invalid.plant(objects))))

@@ -35,6 +35,8 @@ from pytest_k8sha.suites.failover import service_failover, switchover
 from pytest_k8sha.suites.undo_handlers import WAYS
 from tests.beside import served
 
+pytestmark = pytest.mark.slow  # a trial starts a process that sends requests, and waits in real time
+
 
 @dataclass
 class Town(Pointed):

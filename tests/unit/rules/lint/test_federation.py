@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from pytest_k8sha.core.registry import systems
 from pytest_k8sha.rules.lint import files, reference
@@ -282,8 +281,8 @@ def _differences(ours: Shape, real: Shape, path: str) -> list[str]:
 @pytest.mark.parametrize("name", FIELDS)
 def test_the_field_names_are_those_of_the_real_crds(name: str) -> None:
     (fields,), schemas = FIELDS[name].RESOURCE_FIELDS, dict[tuple[str, str], Any]()
-    text = third_party.data(f"crds/{name.replace('_', '-')}.yaml").read_text()
-    for spec in (crd["spec"] for crd in yaml.load_all(text, yaml.CSafeLoader) if crd):
+    file = third_party.data(f"crds/{name.replace('_', '-')}.yaml")
+    for spec in (crd["spec"] for crd in third_party.documents(file)):
         for version in spec["versions"]:
             schemas[spec["names"]["kind"], f"{spec['group']}/{version['name']}"] = version["schema"]["openAPIV3Schema"]
     real = {

@@ -6,7 +6,6 @@ import json
 from functools import cache
 
 import pytest
-import yaml
 
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.registry import systems
@@ -241,16 +240,12 @@ REMOVED = {"spec.kafka.replicas", "spec.zookeeper.replicas"}
 
 @cache
 def crds():
-    documents = (
-        crd
-        for file in third_party.data("crds").glob("*.yaml")
-        for crd in yaml.load_all(file.read_text(), yaml.CSafeLoader)
-    )
+    documents = (crd for file in third_party.data("crds").glob("*.yaml") for crd in third_party.documents(file))
     return {
         (crd["spec"]["group"], crd["spec"]["names"]["kind"]): [
             version["schema"]["openAPIV3Schema"] for version in crd["spec"]["versions"]
         ]
-        for crd in filter(None, documents)
+        for crd in documents
     }
 
 

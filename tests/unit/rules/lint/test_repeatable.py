@@ -10,6 +10,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+import pytest
+
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.registry import systems
@@ -62,6 +64,7 @@ def findings(objects, rng):
     return sorted([f.rule.id, name(f), f.field, f.code, f.severity] for f in result.findings)
 
 
+@pytest.mark.slow
 def test_findings_of_all_mutants_repeat(tmp_path):
     """Each run is a process with another hash seed."""
     inputs = tmp_path / "set-ups.json"

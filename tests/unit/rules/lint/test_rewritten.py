@@ -43,13 +43,15 @@ def _stop(texts: files.Texts, *_: Any, **__: Any) -> None:
     raise _Linted(texts)
 
 
-def inputs_of(name: str) -> Iterator[tuple[str, Documents]]:
+def inputs_of(name: str, cases_per_test: int | None) -> Iterator[tuple[str, Documents]]:
     module = importlib.import_module(f"tests.unit.{name}")
     linting = importlib.import_module("tests.unit.systems.prometheus.linting")
     for test_name, test in vars(module).items():
         if not test_name.startswith("test_") or hasattr(test, "hypothesis") or "handbook" in test_name:
             continue
-        for number, arguments in enumerate(_cases(test)):
+        cases = list(enumerate(_cases(test)))
+        Random(test_name).shuffle(cases)  # noqa: S311
+        for number, arguments in cases[:cases_per_test]:
             with pytest.MonkeyPatch.context() as patch:
                 for caller in (module, linting, linter):
                     if getattr(caller, "lint", None) is linter.lint:
@@ -118,11 +120,12 @@ def rewritten(documents: Documents, names: list[str], random: Random) -> Documen
     return documents
 
 
+@pytest.mark.parametrize("cases_per_test", [3, pytest.param(None, marks=pytest.mark.slow, id="all")])
 @pytest.mark.parametrize("module", MODULES)
-def test_a_rewritten_input_has_the_same_findings(module: str) -> None:
+def test_a_rewritten_input_has_the_same_findings(module: str, cases_per_test: int | None) -> None:
     """Each input gets a random choice of the rewrites, and in a thorough run also each of them alone. The values of a
     chart are recognized only in block style."""
-    inputs, differences = list(inputs_of(module)), []
+    inputs, differences = list(inputs_of(module, cases_per_test)), []
     assert inputs
     for case, documents in inputs:
         random = Random(case)  # noqa: S311

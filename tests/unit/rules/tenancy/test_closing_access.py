@@ -20,7 +20,7 @@ from pytest_k8sha.reports.history.tracker import Tracker
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.rules.tenancy import access
 from pytest_k8sha.suites.tenancy import access_matrix, public_bindings
-from tests.thorough import THOROUGH
+from tests.thorough import seeds
 from tests.unit.history_sample import START, night, result
 from tests.unit.network_worlds import policy
 from tests.unit.reports.test_cause_codes import data_of
@@ -29,7 +29,7 @@ from tests.unit.rules.tenancy.rbac_world import RESOURCES, World, closed, genera
 from tests.unit.rules.tenancy.test_network_reachability import BANK, LAB, SHOP, connections, judged
 from tests.unit.rules.tenancy.test_public_bindings import binding, rbac
 
-SEEDS = range(300 if THOROUGH else 12)
+SEEDS = seeds(12, 300)
 
 
 def seeded(seed):
@@ -168,7 +168,7 @@ def network(specs, egress=()):
     return {"TEN-NET-015": judged(found).findings}, reached
 
 
-@pytest.mark.parametrize("seed", range(1000 if THOROUGH else 40))
+@pytest.mark.parametrize("seed", seeds(40, 1000))
 def test_closing_connections_is_never_new_and_opening_them_is(seed):
     """Policies are added and rules are removed, which merges and splits the findings of the sources."""
     rng = seeded(seed)

@@ -241,8 +241,8 @@ def test_no_field_of_the_real_crds_is_unknown() -> None:
             )
         ]
 
-    (fields,), crds = RESOURCE_FIELDS, yaml.load_all(third_party.data("crds/istio.yaml").read_text(), yaml.CSafeLoader)
-    specs = {crd["spec"]["names"]["kind"]: crd["spec"] for crd in crds if crd}
+    (fields,), crds = RESOURCE_FIELDS, third_party.documents(third_party.data("crds/istio.yaml"))
+    specs = {crd["spec"]["names"]["kind"]: crd["spec"] for crd in crds}
     for kind, shape in fields.specs.items():
         for version in specs[kind]["versions"]:
             assert fields.describes(f"{specs[kind]['group']}/{version['name']}", kind)

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core import yaml_io
 from pytest_k8sha.systems.prometheus import checks, fields
 from tests import third_party
 from tests.unit.systems.prometheus.linting import codes, custom, findings
@@ -173,6 +172,6 @@ def test_a_missing_or_old_status_is_no_pass() -> None:
 
 
 def test_the_known_fields_are_those_of_the_real_crds() -> None:
-    for crd in yaml.load_all(third_party.data("crds/prometheus-operator.yaml").read_text(), yaml_io.FastLoader):
+    for crd in third_party.documents(third_party.data("crds/prometheus-operator.yaml")):
         spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
         assert fields.types_by_part()[crd["spec"]["names"]["kind"]].keys() == spec["properties"].keys()
