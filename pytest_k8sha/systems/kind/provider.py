@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Faults, Prerequisite, Request
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.core import clock, files, processes, wait
@@ -23,6 +22,8 @@ from pytest_k8sha.extension import (
     Provider,
     UsageError,
     WaitTimeout,
+    condition,
+    name_of,
 )
 from pytest_k8sha.systems.kind import command, node_image, routes
 from pytest_k8sha.systems.kind.command import Kind
@@ -343,7 +344,7 @@ def _request_probes(client: Client) -> None:
     pods = "/api/v1/namespaces/kube-system/pods"
     patch = json.dumps({"metadata": {"annotations": {"k8sha.dev/probed": str(clock.epoch())}}}).encode()
     for pod in client.get(pods, labelSelector="k8s-app=kube-dns", fieldSelector="status.phase=Running")["items"]:
-        if not is_ready(pod):
+        if condition(pod, "Ready").get("status") != "True":
             client.request("PATCH", f"{pods}/{name_of(pod)}", body=patch, content_type="application/merge-patch+json")
 
 

@@ -119,6 +119,7 @@ def diagnosed(
         return {"metadata": {}, "items": lists[resource]}
 
     east = SimpleNamespace(name="east", client=SimpleNamespace(request=request), ceiling=Impact.DISRUPT)
+    east.snapshot = SimpleNamespace(read_only=False)
     environment = SimpleNamespace(clusters={"east": east}, stopped_nodes=set(), databases=lambda *_: databases)
     if status:
         environment.failover = SimpleNamespace(first="east", mechanism=SimpleNamespace(status=lambda: status))
