@@ -310,7 +310,7 @@ def main() -> None:
             try:
                 getattr(benchmark, line.replace("-", "_"))()
             except Missing as reason:
-                print(f"{line}: not measured: {reason}")
+                print(f"{line}: incomplete: {reason}")
 
 
 if __name__ == "__main__":

@@ -68,9 +68,9 @@ def test_a_killed_sweep_leaves_no_process_and_recover_removes_its_files(source, 
     program = home.start("whatif", "--cluster", f"x=context:lab,kubeconfig={source.kubeconfig}")
 
     def is_rehearsing():
-        """The scheduler starts for the second time when the copy is loaded."""
+        """The scheduler starts when the copy is loaded."""
         logs = home.state.glob("runs/*/clusters/copy-*/logs/kube-scheduler-0.log")
-        return any(log.read_text().count("Starting Kubernetes Scheduler") > 1 for log in logs)
+        return any("Starting Kubernetes Scheduler" in log.read_text() for log in logs)
 
     try:
         eventually(is_rehearsing, timeout=300, interval=0.02, growth=1)
