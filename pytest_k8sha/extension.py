@@ -24,6 +24,7 @@ if TYPE_CHECKING:  # `X as X` exports a name, both to type checkers and, through
     from pytest_k8sha.clusters.kube.objects import annotations_of as annotations_of
     from pytest_k8sha.clusters.kube.objects import condition as condition
     from pytest_k8sha.clusters.kube.objects import is_being_deleted as is_being_deleted
+    from pytest_k8sha.clusters.kube.objects import is_ready as is_ready
     from pytest_k8sha.clusters.kube.objects import labels_of as labels_of
     from pytest_k8sha.clusters.kube.objects import name_of as name_of
     from pytest_k8sha.clusters.kube.objects import owner_of as owner_of

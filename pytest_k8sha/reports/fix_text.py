@@ -52,9 +52,9 @@ def _pipe(data: object, line: str) -> str:
 
 
 def _yaml(data: object, *, sort_keys: bool = False) -> str:
-    import yaml
+    from pytest_k8sha.core import yaml_io
 
-    return yaml.dump(data, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper), sort_keys=sort_keys)
+    return yaml_io.dump(data, sort_keys=sort_keys)
 
 
 def as_yaml(change: Change) -> str:

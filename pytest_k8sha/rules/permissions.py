@@ -179,11 +179,10 @@ def cluster_role(name: str, labelled_rules: Iterable[tuple[str, dict[str, Any]]]
 
 def as_yaml(name: str, labelled_rules: Iterable[tuple[str, dict[str, Any]]]) -> str:
     """Returns the ClusterRole as a manifest with its comments."""
-    import yaml
+    from pytest_k8sha.core import yaml_io
 
     def dumped(value: Any) -> str:
-        dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
-        return str(yaml.dump(value, Dumper=dumper, sort_keys=False, default_flow_style=None, width=110))
+        return yaml_io.dump(value, default_flow_style=None, width=110)
 
     head = {**cluster_role(name, ()), "rules": None}
     text = dumped(head).replace("rules: null", "rules:")

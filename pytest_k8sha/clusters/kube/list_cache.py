@@ -42,7 +42,7 @@ class Snapshot:
         with self._lock:
             key = (api_version, kind)
             if key not in self._lists:
-                compact = _Compactor(api_version, kind)
+                compact = Compactor(api_version, kind)
                 with garbage_collection.paused():
                     by_namespace = {"": self.client.resource(api_version, kind).list(each_page=compact)}
                 for item in by_namespace[""]:
@@ -105,7 +105,7 @@ class Snapshot:
             self.turn += 1
 
 
-class _Compactor:
+class Compactor:
     """Reduces the pages of one list. Equal parts of their objects become one: the pods of a workload hardly differ."""
 
     def __init__(self, api_version: str = "", kind: str = "") -> None:

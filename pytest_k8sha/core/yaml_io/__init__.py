@@ -29,6 +29,7 @@ __all__ = [
     "YamlLimitExceeded",
     "compose",
     "compose_all",
+    "dump",
     "dumped",
     "events",
     "load",
@@ -51,6 +52,11 @@ def load(text: str) -> Any:
 def load_all(text: str) -> list[Any]:
     """The documents of a text. Dates stay strings, as in Kubernetes. Raises `InvalidYaml`."""
     return parse_with(Builder().build, text)
+
+
+def dump(data: object, **options: Any) -> str:
+    """Like `yaml.safe_dump`, but keeps the order of keys by default, and uses libyaml where it is installed."""
+    return str(yaml.dump(data, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper), **{"sort_keys": False, **options}))
 
 
 def round_trip(text: str) -> YAML:

@@ -22,7 +22,7 @@ from pytest_k8sha.extension import (
     Provider,
     UsageError,
     WaitTimeout,
-    condition,
+    is_ready,
     name_of,
 )
 from pytest_k8sha.systems.kind import command, node_image, routes
@@ -344,7 +344,7 @@ def _request_probes(client: Client) -> None:
     pods = "/api/v1/namespaces/kube-system/pods"
     patch = json.dumps({"metadata": {"annotations": {"k8sha.dev/probed": str(clock.epoch())}}}).encode()
     for pod in client.get(pods, labelSelector="k8s-app=kube-dns", fieldSelector="status.phase=Running")["items"]:
-        if condition(pod, "Ready").get("status") != "True":
+        if not is_ready(pod):
             client.request("PATCH", f"{pods}/{name_of(pod)}", body=patch, content_type="application/merge-patch+json")
 
 

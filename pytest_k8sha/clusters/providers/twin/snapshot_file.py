@@ -10,7 +10,7 @@ from typing import Annotated, Any, BinaryIO, NoReturn
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from pytest_k8sha.clusters.kube.list_cache import _Compactor
+from pytest_k8sha.clusters.kube.list_cache import Compactor
 from pytest_k8sha.clusters.kube.resources import PAGE, Object
 from pytest_k8sha.clusters.providers.twin import definitions, object_validation, policies
 from pytest_k8sha.clusters.providers.twin.redaction import redact_all
@@ -105,7 +105,7 @@ class _Parser:
         names: set[tuple[str, str]] = set()
         while len(objects) < count:
             page = [self._object(resource, names) for _ in range(min(PAGE, count - len(objects)))]
-            _Compactor()(page)
+            Compactor()(page)
             objects += redact_all(page)
         return objects
 

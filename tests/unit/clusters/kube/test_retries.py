@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 
 from pytest_k8sha.clusters.kube import retries as module
-from pytest_k8sha.clusters.kube.list_cache import _Compactor
+from pytest_k8sha.clusters.kube.list_cache import Compactor
 from pytest_k8sha.clusters.kube.retries import Retries
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, TransportError
@@ -64,7 +64,7 @@ def test_shared_parts_change_no_value() -> None:
     """Python takes 1, 1.0 and True for equal; JSON does not."""
     text = json.dumps([{"name": n, "spec": {"ports": [80], "value": [1, True, 1.0, "1"][n % 4]}} for n in range(200)])
     page = json.loads(text)
-    _Compactor()(page)
+    Compactor()(page)
     assert json.dumps(page) == text
     assert page[0]["spec"]["ports"] is page[1]["spec"]["ports"]
 
