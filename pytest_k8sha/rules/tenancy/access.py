@@ -270,7 +270,7 @@ def _confirm(pool: Executor, authorizers: Authorizers, denied: Questions) -> Non
         reasons = dict(reviewed)
         scan.allowed = [(p, first or str(reasons[p])) for p, first in scan.allowed if reasons.get(p, first)]
     if None not in answers:
-        authorizers.confirmed.update(confirmed)
+        authorizers.confirmed.update(confirmed - authorizers.confirmed.keys())
 
 
 def trace_bindings(scans: Sequence[Scan]) -> None:

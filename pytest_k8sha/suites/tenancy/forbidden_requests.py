@@ -14,7 +14,7 @@ from pytest_k8sha.core.safety.guard import Target
 from pytest_k8sha.rules.denial import ESCALATION, RBAC, attribute
 from pytest_k8sha.rules.tenancy import grants
 from pytest_k8sha.rules.tenancy.access import READING, Pair, Rule, Scan, review_access, trace_bindings
-from pytest_k8sha.rules.tenancy.authorizers import REQUESTS_DIFFER, Authorizers
+from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, REQUESTS_DIFFER, Authorizers
 from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.rules.tenancy.subjects import about_persona
@@ -228,10 +228,12 @@ def computed_denial(persona: Persona, attempt: Attempt) -> str:
     sender, kind = ("sent", persona.identity), ("sent", pair.what or attempt.path, bool(attempt.namespace))
     if authorizers.confirmed[sender] and authorizers.confirmed[kind] >= SENT:
         return "denied (computed from the RBAC rules, with a sample of real requests)"
-    if (denial := attribute(attempt.error(persona.client))) and denial.by == RBAC:
+    error = attempt.error(persona.client)
+    if (denial := attribute(error)) and denial.by == RBAC:
         authorizers.confirmed.update((sender, kind))
         return f"denied by {denial}"
-    authorizers.doubts.add(REQUESTS_DIFFER)
+    is_denied = isinstance(error, ApiError) and error.status in {401, 403}
+    authorizers.doubts.add(REQUESTS_DIFFER if is_denied else ALLOWS_MORE)
     return ""
 
 

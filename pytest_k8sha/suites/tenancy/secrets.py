@@ -127,16 +127,16 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
     remedy='Name the resources that viewers may read; never write resources: ["*"] in the core group.',
 )
 def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
-    """Reviews every viewer persona, then requests a secret that does not exist, so that no secret is read if the review
-    was wrong."""
+    """Decides the access of every viewer persona, and confirms it with a request for a secret that does not exist, so
+    that no secret is read."""
     viewers = [(t, persona) for t in tenants for role, persona in t.personas.items() if "view" in role]
     questions = [(persona, [namespace]) for tenant, persona in viewers for namespace in tenant.namespaces]
-    for verb in READ:
-        forbid_rights(judge, questions, [Pair(verb, "", "secrets")])
     for persona, (namespace,) in questions:
         allowed = persona.may("list", resource="pods", namespace=namespace)[0]
         judge.control(allowed, f"{persona} may list the pods of {namespace}")
         _confirm(judge, persona, namespace)
+    for verb in READ:  # after the requests: if one of them contradicts the RBAC rules, every viewer gets a review
+        forbid_rights(judge, questions, [Pair(verb, "", "secrets")])
     bindings.attach(judge, tenants)
     if not judge.findings:
         raise NotEvaluated("no tenant has a viewer", remedy="name one in tenant.yaml")

@@ -16,7 +16,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.access import Pair, review_access
 from pytest_k8sha.rules.tenancy.authorizers import REVIEWS, RULES
 from pytest_k8sha.rules.tenancy.tenant import Persona
-from pytest_k8sha.suites.tenancy.forbidden_requests import SENT, Attempt, forbid
+from pytest_k8sha.suites.tenancy.forbidden_requests import SENT, Attempt, computed_denial, forbid
 from tests.unit.suites.tenancy.test_access_matrix import EVERYWHERE, Grant, Server, _rule
 
 SPACES = [f"team-{number}" for number in range(60)]
@@ -189,3 +189,26 @@ def test_a_kubeconfig_that_impersonates_sends_every_request() -> None:
     personas = [Persona(cluster, "user", connect=lambda _, user=user: user.client) for user in users(cluster)]
     assert all(persona.impersonated for persona in personas)
     assert read(personas) == [("(user-30)", "services")]
+
+
+def test_one_request_that_succeeds_against_the_rules_leads_to_all_reviews() -> None:
+    """The viewer gets the permission after earlier checks have confirmed its rules."""
+    cluster = Rbac([])
+    personas, pairs = users(cluster), [Pair("list", "", "secrets")]
+    review_access((persona, "other", pairs) for persona in personas)
+    cluster.grants.append(Grant("user-1", "other", "list", "secrets", listed=False))
+    assert not computed_denial(personas[1], Attempt("", "GET", "/api/v1/namespaces/other/secrets"))
+    scans = review_access((persona, "other", pairs) for persona in personas)
+    assert [scan.persona.user for scan in scans if scan.allowed] == ["user-1"]
+
+
+def test_reviews_do_not_count_as_real_requests() -> None:
+    cluster = Rbac([])
+    personas, secrets = users(cluster), Attempt("", "GET", "/api/v1/namespaces/other/secrets")
+    read(personas)
+    computed_denial(personas[0], secrets)
+    for _ in range(SENT):
+        allowed(cluster, ["one"], 1)
+    cluster.sent.clear()
+    assert all(computed_denial(persona, secrets) for persona in personas)
+    assert cluster.sent["GET"] == SENT - 1
