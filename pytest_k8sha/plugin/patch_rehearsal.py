@@ -173,7 +173,8 @@ def _recheck(session: Session, model: ReportModel, name: str, twin: Cluster, che
             *([] if session.config.pluginmanager.hasplugin("k8sha") else ["-p", "pytest_k8sha.plugin"]),
             *(str(session.config.rootpath / test) for test in sorted(tests)),
             *[f"--k8sha-fleet={folder / 'fleet.json'}", f"--k8sha-record={folder / 'record.jsonl'}"],
-            *["--k8sha-impact=observe", "-qq", "--no-summary", "-p", "no:k8sha-terminal"],
+            *["--k8sha-impact=observe", "-qq", "--no-summary", "--assert=plain"],
+            *(f"-pno:{name}" for name in ("k8sha-terminal", "k8sha-report", "xdist", "xdist.looponfail", "unittest")),
             *(f"--k8sha-namespace={namespace}" for namespace in options.namespaces),
             *(f"--k8sha-team-label={key}" for key in options.team_labels),
         ]

@@ -22,6 +22,8 @@ def plain(value: Any, depth: int = 0) -> Any:
     """
     if value is None or isinstance(value, bool) or (type(value) is str and value.isascii()):
         return value
+    if depth < MAX_DEPTH and type(value) is dict:  # the most frequent of the other types
+        return {_text(str(key)): plain(item, depth + 1) for key, item in value.items()}
     if isinstance(value, Enum):
         return _text(str(value)) if isinstance(value, (str, IntEnum)) else plain(value.value, depth)
     if isinstance(value, str):
@@ -32,12 +34,12 @@ def plain(value: Any, depth: int = 0) -> Any:
         return float(value) if math.isfinite(value) else str(value)
     if depth >= MAX_DEPTH:
         return "[too deep]"
-    if is_dataclass(value) and not isinstance(value, type):
-        return plain(asdict(value), depth)
-    if isinstance(value, (dict, Mapping)):
-        return {_text(str(key)): plain(item, depth + 1) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [plain(item, depth + 1) for item in value]
+    if is_dataclass(value) and not isinstance(value, type):
+        return plain(asdict(value), depth)
+    if isinstance(value, Mapping):
+        return plain(dict(value), depth)
     if isinstance(value, AbstractSet):
         return [plain(item, depth + 1) for item in sorted(value, key=str)]
     if isinstance(value, (datetime, date)):

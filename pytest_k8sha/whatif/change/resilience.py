@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 _RANK = {Verdict.PASSED: 0, Verdict.INCONCLUSIVE: 1, Verdict.FAILED: 2}
+_HEALTHY = (0, False)
+"""The start of the `_severity` of a workload that recovers."""
 _PLACEMENT = ("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints")
 
 
@@ -27,11 +30,16 @@ def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Effect]:
         zones = []
     if rehearsal.after is rehearsal.before:
         return
-    trials = [*zones, scenarios.upgrade(rehearsal.before.snapshot)]
-    states = rehearsal.after, rehearsal.before
-    after, before = (sweep.rehearse(state.snapshot, trials, journal, rehearsal.copy) for state in states)
-    yield from _zones(rehearsal, before[:-1], after[:-1])
-    yield from new_blockers(before[-1], after[-1])
+    upgrade = scenarios.upgrade(rehearsal.before.snapshot)
+    *losses, drain = sweep.rehearse(rehearsal.after.snapshot, [*zones, upgrade], journal, rehearsal.copy)
+    # A scenario that causes no problem after the change cannot be worse than before it.
+    has_outage = any(_severity(e)[:2] > _HEALTHY or not e.lowest for loss in losses for e in loss.effects.values())
+    is_blocked = not all(blocker.handled for blocker in drain.blockers)
+    with closing(sweep.Sweep(rehearsal.before.snapshot, journal, rehearsal.copy)) as before:
+        earlier_losses = [before.run(zone) for zone in zones if has_outage]
+        blockers = list(new_blockers(before.run(upgrade), drain)) if is_blocked else []
+    yield from _zones(rehearsal, earlier_losses, losses)
+    yield from blockers
 
 
 def new_blockers(before: outcomes.Outcome, after: outcomes.Outcome) -> Iterator[Effect]:
@@ -52,7 +60,7 @@ def _zones(rehearsal: Rehearsal, before: list[outcomes.Outcome], after: list[out
         old = earlier[workload][1] if workload in earlier else None
         is_interrupted = bool(old and old.lowest and not effect.lowest)
         placements = placement(rehearsal.before, workload), placement(rehearsal.after, workload)
-        if not is_interrupted and _severity(effect)[:2] <= (_severity(old)[:2] if old else (0, False)):
+        if not is_interrupted and _severity(effect)[:2] <= (_severity(old)[:2] if old else _HEALTHY):
             if all(placements) and _is_spread(placements[0]) and not _is_spread(placements[1]):
                 yield unknown(workload, "no rule spreads its pods any more, so the scheduler may put all into one zone")
             continue
