@@ -169,7 +169,9 @@ class SickServer:
             self.served += 1
             if self.served <= self.after or self._random.random() >= self.share:
                 return "", False
-            (kind,) = self._random.choices(list(self.kinds), list(self.kinds.values()))
+            # Each kind occurs once before any is repeated, so a run with few requests meets all of them.
+            kinds = {kind: weight for kind, weight in self.kinds.items() if not self.faults[kind]} or self.kinds
+            (kind,) = self._random.choices(list(kinds), list(kinds.values()))
             self.faults[kind] += 1
             return kind, self._random.random() < 0.5
 
