@@ -213,12 +213,12 @@ def sick(prod: Production, tmp_path: Path) -> Iterator[SickServer]:
 
 
 def test_bad_weather_turns_no_verdict(prod: Production, sick: SickServer) -> None:
-    """An aggregated API is broken and one request in fifty fails. Few checks lose their verdict."""
+    """An aggregated API is broken and one request in twelve fails. Few checks lose their verdict."""
     api = {"group": "metrics.k8s.io", "version": "v1beta1", "groupPriorityMinimum": 100, "versionPriority": 100}
     api["service"] = {"namespace": "kube-system", "name": "absent"}
     services = prod.cluster.resource("apiregistration.k8s.io/v1", "APIService")
     services.create({"metadata": {"name": "v1beta1.metrics.k8s.io"}, "spec": api})
-    sick.share, sick.kinds = 0.02, {"500": 8, "reset": 8, "truncated": 8, "429": 3, "slow": 3}
+    sick.share, sick.kinds = 0.08, {"500": 8, "reset": 8, "truncated": 8, "429": 3, "slow": 3}
     try:
         model = prod.observe(prod.kubeconfig(server=sick.url))
     finally:
