@@ -12,12 +12,11 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from itertools import chain, permutations
+from itertools import chain, cycle, permutations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.tenancy import access_sample
 from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, DENIES_MORE, REVIEWS, Authorizers
 from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, PUBLIC_BINDINGS
 from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
@@ -31,6 +30,8 @@ if TYPE_CHECKING:
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 THREADS = 4
+SAMPLES = 16
+"""The minimum number of scans of a check that get a review, even if earlier checks have confirmed the same rules."""
 
 SELF_REVIEWS = frozenset(
     {
@@ -259,9 +260,9 @@ def _decide(pool: Executor, authorizers: Authorizers, scans: Questions, telling:
 
 def _confirm(pool: Executor, authorizers: Authorizers, denied: Questions) -> None:
     """Reviews a sample of the computed decisions, and records where the server contradicts them."""
-    confirmed, doubts = set(authorizers.confirmed), authorizers.doubts
-    allows = [(s, s.namespace, pair) for s in denied for pair in access_sample.allowed(s, confirmed, doubts)]
-    answers = _review(pool, [*allows, *access_sample.denied(denied, confirmed)])
+    confirmed = set(authorizers.confirmed)
+    allows = [(s, s.namespace, pair) for s in denied for pair in _allowed_sample(s, confirmed, authorizers.doubts)]
+    answers = _review(pool, [*allows, *_denied_sample(denied, confirmed)])
     if any(answers[len(allows) :]):
         authorizers.doubts.add(ALLOWS_MORE)
     for scan, reviewed in grouped((s, (p, answer)) for (s, _, p), answer in zip(allows, answers, strict=False)).items():
@@ -271,6 +272,44 @@ def _confirm(pool: Executor, authorizers: Authorizers, denied: Questions) -> Non
         scan.allowed = [(p, first or str(reasons[p])) for p, first in scan.allowed if reasons.get(p, first)]
     if None not in answers:
         authorizers.confirmed.update(confirmed - authorizers.confirmed.keys())
+
+
+def _allowed_sample(scan: Scan, confirmed: set[Hashable], doubts: set[Hashable]) -> Iterator[Pair]:
+    """Yields the pairs that no binding explains, one pair for each binding or few pairs that make a finding, and one
+    for each new resource and verb."""
+    bindings: set[Hashable] = set()
+    for pair, _ in scan.allowed:
+        is_new = _add(confirmed, ("allowed", pair.what), ("allowed", pair.verb))
+        reasons = scan.bindings.get(pair)
+        is_finding = not pair.tolerable and (_add(bindings, *reasons or ()) or scan.decided <= SAMPLES)
+        if is_new or is_finding or not reasons or DENIES_MORE in doubts:
+            yield pair
+
+
+def _denied_sample(denied: Questions, confirmed: set[Hashable]) -> Iterator[tuple[Scan, str, Pair]]:
+    """Yields a review for each new identity, namespace and resource, and for at least `SAMPLES` scans."""
+    scans = [scan for scan, pairs in denied.items() if pairs]
+    for turn, scan in enumerate(scans):
+        pairs, spaces = denied[scan], scan.spaces
+        if _add(confirmed, scan.persona.identity) or turn % max(1, len(scans) // SAMPLES) == 0:
+            space, pair = spaces[turn % len(spaces)], pairs[turn % len(pairs)]
+            confirmed |= {("namespace", space), ("denied", pair.what)}
+            yield scan, space, pair
+    for alike in grouped((id(denied[scan]), scan) for scan in scans).values():
+        pairs, spaces_of = denied[alike[0]], {space: scan for scan in alike for space in scan.spaces}
+        for (space, scan), pair in zip(spaces_of.items(), cycle(pairs)):
+            if _add(confirmed, ("namespace", space)):
+                yield scan, space, pair
+        for scan, pair in zip(cycle(alike), pairs):
+            if _add(confirmed, ("denied", pair.what)):
+                yield scan, scan.namespace, pair
+
+
+def _add(existing: set[Hashable], *keys: Hashable) -> bool:
+    """Adds the keys, and returns whether one of them is new."""
+    is_new = not existing.issuperset(keys)
+    existing.update(keys)
+    return is_new
 
 
 def trace_bindings(scans: Sequence[Scan]) -> None:

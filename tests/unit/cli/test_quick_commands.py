@@ -30,6 +30,12 @@ print("\\n", *sys.modules)
 """
 
 
+@pytest.fixture(autouse=True)
+def _no_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`k8sha explain` would read the run that the demo leaves in the checkout."""
+    monkeypatch.chdir(tmp_path)
+
+
 def imported(program: str, *arguments: str) -> set[str]:
     done = processes.run([sys.executable, "-c", program, *arguments], timeout=120)
     return set(done.stdout.splitlines()[-1].split())
