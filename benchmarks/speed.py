@@ -2,7 +2,7 @@
 
 usage: python -m benchmarks.speed [LINE…] [--baseline COMMIT] [--public-charts SNAPSHOT] [--manifests FOLDER]
 
-It measures HEAD, without uncommitted changes. All lines take about 45 minutes. A line that lacks an input, or
+It measures HEAD, without uncommitted changes. All lines take over an hour. A line that lacks an input, or
 kube-score, Popeye or kind on PATH, says so. The targets refer to baba65ff. Checks have changed since then, so use a
 recent baseline to see whether an optimisation changes a verdict.
 """
