@@ -1,0 +1,26 @@
+"""One edge of the dependency map."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+Source = Literal["environment", "arguments", "configmap", "route", "observed"]
+Need = Literal["", "required", "optional", "fallback"]
+
+
+@dataclass(frozen=True, order=True)
+class Edge:
+    """``caller`` calls ``target``. An object is written as ``Deployment shop/api`` or ``Service shop/db``, and an
+    address outside the cluster as its host name or IP address. ``port`` is 0 if it is unknown.
+
+    ``source`` says how the edge is known, and ``detail`` where: the name of a variable, a ConfigMap key or a test, and
+    never a value. Only a fault search sets ``need``.
+    """
+
+    caller: str
+    target: str
+    port: int
+    source: Source
+    detail: str = ""
+    need: Need = ""
