@@ -90,6 +90,8 @@ class RunningTest(Protocol):
 
     def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]: ...
     def faults(self, verb: str) -> AbstractContextManager[FaultInjector]: ...
+    def break_calls(self, faults: tuple[str, ...], namespace: str) -> AbstractContextManager[None]: ...
+    def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]: ...
     def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None: ...
 
 
@@ -171,6 +173,19 @@ class ResilienceVerbs(Verbs):
         resources = {"requests": {"cpu": cpu}, "limits": {"cpu": limit} if limit else {}}
         with self._test().faults("flood") as faults:
             return faults.flood(self._ready(reference, namespace), resources, seconds)
+
+    def break_calls(self, fault: str, *further: str, namespace: str = "") -> AbstractContextManager[None]:
+        """``with cluster.break_calls("api -> db hang"):`` - during the block, the calls from one workload to one
+        Service or outside address get the fault ``refuse``, ``hang``, ``delay 2s`` or ``status 503``.
+
+        Raises `Inconclusive` if a fault affected no call.
+        """
+        return self._test().break_calls((fault, *further), namespace)
+
+    def observe_calls(self, namespace: str = "") -> AbstractContextManager[set[str]]:
+        """``with cluster.observe_calls() as calls:`` - adds the TCP connections of the test's workloads to the
+        dependency map. After the block, ``calls`` has an entry such as ``"api -> db"`` for each dependency."""
+        return self._test().observe_calls(namespace)
 
     def check(self, check_id: str, *further_ids: str, namespace: str = "") -> None:
         """``cluster.check("AVL-PDB-001")`` - runs checks of the suites. Workload checks evaluate the namespaces of this

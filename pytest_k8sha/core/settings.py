@@ -21,6 +21,7 @@ ENVIRONMENT = {
     "K8SHA_NODE_IMAGE": "the node image of kind clusters that name none (default: kind's own)",
     "K8SHA_NOTIFY": "the receivers of notifications, separated by spaces: URLs, env:NAME, file:PATH",
     "K8SHA_PROBE_IMAGE": "the image of the probes that run as pods, on every cluster (default: the provider's)",
+    "K8SHA_PROXY_IMAGE": "an image with Python 3.10 or newer, for faults on calls (default: python:3.13-alpine)",
 }
 """Every environment variable that is read, with its meaning. The options reference is made from this."""
 
@@ -36,6 +37,7 @@ class Settings:
     mirror: str | None = None
     probe_image: str | None = None
     node_image: str | None = None
+    proxy_image: str | None = None
 
     @classmethod
     def from_environment(cls) -> Settings:
@@ -52,6 +54,7 @@ class Settings:
             mirror=get("K8SHA_MIRROR") or None,
             probe_image=get("K8SHA_PROBE_IMAGE") or None,
             node_image=get("K8SHA_NODE_IMAGE") or None,
+            proxy_image=get("K8SHA_PROXY_IMAGE") or None,
         )
 
     @property

@@ -100,10 +100,16 @@ def needs_of(item: Any) -> Needs:
     spec = spec_of(getattr(item, "obj", None))
     if spec:
         return Needs(spec.impact, spec.requires, spec.clusters, spec.promises)
-    impact = _one(item, "k8sha_impact", str)
+    impact = "disrupt" if is_search(item) else _one(item, "k8sha_impact", str)
     clusters = _one(item, "k8sha_clusters", int)
     requires = [requirement for marker in item.iter_markers("k8sha_requires") for requirement in marker.args]
     return Needs(Impact.parse(impact) if impact else None, tuple(requires), clusters or 1)
+
+
+def is_search(item: Any) -> bool:
+    """Whether an ordinary test is run with faults on the calls of its workloads."""
+    options = item.config.getoption("k8sha_search", default=False) or item.config.getoption("k8sha_break", default=())
+    return bool(options or item.get_closest_marker("k8sha_search")) and spec_of(getattr(item, "obj", None)) is None
 
 
 def _one(item: Any, name: str, kind: type) -> Any:

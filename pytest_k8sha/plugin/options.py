@@ -31,6 +31,10 @@ MARKERS = (
         "a fault early"
     ),
     "k8sha_clusters(count): the number of clusters that the test needs at once, through the fixture `fleet`",
+    (
+        "k8sha_search(required=None, namespaces=None, budget=100, max_timeout=30, recover_within=60): repeats the test "
+        "with faults on the calls between its workloads, and reports those that fail it"
+    ),
 )
 DEFAULT_CLUSTER = "local=local"
 KEEP = ("never", "failure", "always")
@@ -140,6 +144,14 @@ def add_options(parser: pytest.Parser) -> None:
         action="store_true",
         help="before the experiments of a test that uses the fixture `chaos`, probe the service without a fault; the "
         "report compares both, and a service that misses its objective without a fault is inconclusive",
+    )
+    group.addoption(
+        "--k8sha-search", action="store_true", help="run each selected test as if it had the marker k8sha_search"
+    )
+    add_repeatable(
+        "--k8sha-break",
+        "FAULT",
+        "run each selected test with this fault on a call, such as 'api -> db hang', instead of a search; repeatable",
     )
     whatif_options.add_options(group)
     group.addoption(

@@ -7,7 +7,8 @@ import pytest
 from pytest_k8sha.clusters.capabilities import check_words
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.plugin.activation import activate
-from pytest_k8sha.plugin.item_state import needs_of
+from pytest_k8sha.plugin.fault_search import SearchSpec
+from pytest_k8sha.plugin.item_state import is_search, needs_of
 from pytest_k8sha.rules.catalogue import spec_of
 from pytest_k8sha.rules.tenancy.models.base import check_promises
 
@@ -22,6 +23,8 @@ def generate(metafunc: pytest.Metafunc) -> None:
         needs = needs_of(metafunc.definition)
         check_words(needs.requires)
         check_promises(needs.promises)
+        if is_search(metafunc.definition):
+            SearchSpec.of(metafunc.definition)
         if "chaos" in metafunc.fixturenames:
             from pytest_k8sha.plugin.chaos_fixture import read
 

@@ -11,6 +11,7 @@ import pytest
 
 from pytest_k8sha.core import signals
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.plugin.fault_search import FaultSearch
 from pytest_k8sha.plugin.terminal import Terminal
 from pytest_k8sha.plugin.test_namespaces import TestNamespaces
 from pytest_k8sha.plugin.twin_checks import TwinChecks
@@ -28,6 +29,7 @@ def register(session: Session) -> None:
     manager.register(Signals(session), "k8sha-signals")
     manager.register(Verdicts(session), "k8sha-verdicts")
     manager.register(TwinChecks(session), "k8sha-twin-checks")
+    manager.register(FaultSearch(session), "k8sha-fault-search")
     namespaces = TestNamespaces(session)
     session.attach = namespaces.attach
     manager.register(namespaces, "k8sha-namespaces")

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS, FaultInjector, TrafficSpec, Users
 from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.faults.service_tests.applied_workloads import await_ready, is_custom, is_workload
@@ -17,6 +18,8 @@ from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.dependencies.edges import Edge
+    from pytest_k8sha.faults.calls.proxy import Proxy
     from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
 
@@ -48,6 +51,14 @@ class _WithoutTraceback:
             raise error.with_traceback(None) from None
 
 
+@contextmanager
+def _never_skipped(verb: str) -> Iterator[None]:
+    try:
+        yield
+    except NotEvaluated as error:  # pytest would skip the test, and CI would stay green
+        raise Inconclusive(f"`{verb}` injected no fault: {error}") from None
+
+
 @dataclass
 class ClusterInTest:
     """Connects one cluster to the running test. ``item`` returns that test, or None. All clusters share
@@ -57,6 +68,9 @@ class ClusterInTest:
     cluster: Cluster
     item: Callable[[], Any]
     running_traffic: list[Traffic]
+    fixture_namespaces: list[str] = field(default_factory=list)
+    """The namespaces of the active fixtures that outlive a test."""
+    _proxy: Proxy | None = None
 
     def note_namespace(self, namespace: str) -> None:
         """Notes a namespace that an ordinary test used. Checks evaluate it, and a failure shows its state."""
@@ -99,10 +113,67 @@ class ClusterInTest:
         from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 
         self._permit(verb, Impact.DISRUPT)
-        try:
+        with _never_skipped(verb):
             yield WorkloadFaults(self.cluster, self.running_traffic)
-        except NotEvaluated as error:  # pytest would skip the test, and CI would stay green
-            raise Inconclusive(f"`{verb}` injected no fault: {error}") from None
+
+    def proxy(self, verb: str, namespaces: Iterable[str]) -> Proxy:
+        """Returns the test's proxy. It runs until the test ends, because open connections end with it."""
+        from pytest_k8sha.faults.calls.proxy import Proxy
+
+        self._permit(verb, Impact.DISRUPT)
+        self.cluster.require_real_pods(verb)
+        if self._proxy is None:
+            self._proxy = Proxy(self.cluster)
+            self._request.addfinalizer(self._stop_proxy)
+        self._proxy.add_namespaces([*filter(None, namespaces), *self.ready_namespaces()])
+        return self._proxy
+
+    def _stop_proxy(self) -> None:
+        proxy, self._proxy = self._proxy, None
+        if proxy:
+            proxy.stop()
+
+    def ready_namespaces(self) -> list[str]:
+        """Returns the namespaces of the test and of its fixtures, once the workloads that they applied are ready."""
+        namespaces = [*self._namespaces(), *self.fixture_namespaces]
+        self._report(
+            await_ready(self.cluster, filter(is_workload, self.cluster.applied_objects.take(namespaces)), START)
+        )
+        return namespaces
+
+    def break_calls(self, faults: tuple[str, ...], namespace: str) -> AbstractContextManager[None]:
+        return _WithoutTraceback(self._break_calls(faults, namespace))
+
+    @contextmanager
+    def _break_calls(self, lines: tuple[str, ...], namespace: str) -> Iterator[None]:
+        from pytest_k8sha.faults.calls.engine import effect
+        from pytest_k8sha.faults.calls.fault import CallFault
+        from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
+
+        faults, proxy = list(map(CallFault.parse, lines)), self.proxy("break_calls", [namespace])
+        marker, since = WorkloadFaults(self.cluster, self.running_traffic), len(proxy.calls())
+        with _never_skipped("break_calls"), marker.marked(" and ".join(lines)) as fault, proxy.injected(faults):
+            fault.end = clock.now()
+            yield
+            marker.note_end()
+        if missed := [seen.seen for f in faults if not (seen := effect(f, proxy.calls(since))).holds]:
+            raise Inconclusive(f"the fault had no effect: {missed[0]}")
+
+    def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]:
+        return _WithoutTraceback(self._observe_calls(namespace))
+
+    @contextmanager
+    def _observe_calls(self, namespace: str) -> Iterator[set[str]]:
+        proxy, names = self.proxy("observe_calls", [namespace]), set[str]()
+        since, proxy.open = len(proxy.calls()), set()
+        with _never_skipped("observe_calls"), proxy.observing():
+            yield names
+        seen = proxy.open | {call.dependency for call in proxy.calls(since)}
+        names.update(map(str, seen))
+        self.record_edges([proxy.edge(dependency, self._request.node.nodeid) for dependency in sorted(seen)])
+
+    def record_edges(self, edges: list[Edge]) -> None:
+        pass
 
     def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None:
         from pytest_k8sha.plugin import inline_checks

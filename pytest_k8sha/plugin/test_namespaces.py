@@ -36,8 +36,14 @@ class TestNamespaces:
         """Connects the cluster's methods to the running test."""
         cluster.test_namespace = partial(self.of, cluster)
         cluster.running_test = test = ClusterInTest(self.session, cluster, lambda: self._item, self._traffic)
-        cluster.note_namespace = test.note_namespace
+        cluster.note_namespace = partial(self._note, test)
         cluster.await_applied = test.await_applied
+
+    def _note(self, test: ClusterInTest, namespace: str) -> None:
+        test.note_namespace(namespace)
+        if self._fixture_requests and namespace not in test.fixture_namespaces:
+            test.fixture_namespaces.append(namespace)
+            self._fixture_requests[-1].addfinalizer(partial(test.fixture_namespaces.remove, namespace))
 
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         self._item = item

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, cast
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PlainSerializer, WithJsonSchema, model_validator
 
 from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.core import durations
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.faults.calls.fault import NAME, TARGET, CallFault, Dependency
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
 API_VERSION, KIND = "k8sha.dev/v1", "K8shaExperiment"
@@ -166,6 +168,17 @@ class OtherSide(_Model):
         return self
 
 
+class Calls(_Model):
+    """The calls from every pod of one workload to one target."""
+
+    namespace: str = Field(description="the namespace of the caller")
+    caller: str = Field(pattern=f"^{NAME}$", description="the name of a workload", alias="from")
+    to: str = Field(
+        pattern=f"^{TARGET}$", description="a Service as NAME[.NAMESPACE][:PORT], or an outside HOST[:PORT]"
+    )
+    status: int | str = Field(503, description="for `status`: an HTTP status, or the name of a gRPC status")
+
+
 class Measure(_Model):
     """A command, run in a pod, that verifies the effect of a fault for which there is no built-in meter."""
 
@@ -220,6 +233,12 @@ ACTIONS: dict[str, dict[str, str]] = {
         "freeze": "SIGSTOP to every process of a container: it keeps its connections open and does not respond",
         "partition": "packets to and from the other side (`from`) are dropped; all other traffic continues",
     },
+    "calls": {
+        "refuse": "new connections are refused, and open ones are reset",
+        "hang": "calls get no answer",
+        "delay": "calls are delayed by `latency`",
+        "status": "HTTP and gRPC calls are answered with the error `status`",
+    },
     "manifest": {"apply": "the manifest is created, and deleted to undo the fault"},
 }
 """The supported actions, by the block that selects their targets."""
@@ -232,6 +251,7 @@ class Spec(_Model):
     members: Members | None = None
     nodes: Nodes | None = None
     pods: Pods | None = None
+    calls: Calls | None = None
     manifest: Manifest | None = None
     latency: Seconds | None = Field(None, description="for `delay`: the one-way latency")
     other_side: OtherSide | None = Field(None, description="for a `partition` of pods: the other side", alias="from")
@@ -274,18 +294,28 @@ class Spec(_Model):
             raise ValueError("`latency` is required for the action delay, and not allowed otherwise")
         if (self.action == "partition" and self.pods is not None) != (self.other_side is not None):
             raise ValueError("`from` is required for a partition of pods, and not allowed otherwise")
+        if self.calls:
+            try:
+                _ = self.call_fault
+            except UsageError as error:
+                raise ValueError(str(error)) from None
         return self
 
     @property
+    def call_fault(self) -> CallFault:
+        calls = cast("Calls", self.calls)
+        values = {"delay": text_of(self.latency or 0.0), "status": str(calls.status)}
+        return CallFault(Dependency(calls.caller, calls.to), self.action, values.get(self.action, ""))
+
+    @property
     def block(self) -> str:
-        """The block that selects the targets: ``members``, ``nodes``, ``pods`` or ``manifest``."""
+        """The block that selects the targets: ``members``, ``nodes``, ``pods``, ``calls`` or ``manifest``."""
         return next(name for name in ACTIONS if getattr(self, name) is not None)
 
     @property
     def choice(self) -> Choice:
         block = getattr(self, self.block)
-        assert isinstance(block, Choice)  # noqa: S101 - checked by the validator
-        return block
+        return block if isinstance(block, Choice) else Choice(count=None, percent=None)
 
 
 class Metadata(_Model):
@@ -309,6 +339,8 @@ class ExperimentSpec(_Model):
     @property
     def title(self) -> str:
         """A short description of the fault."""
+        if self.spec.calls:
+            return str(self.spec.call_fault)
         if self.spec.manifest:
             manifest = self.spec.manifest.object
             spec = manifest.get("spec") or {}

@@ -70,7 +70,7 @@ class WorkloadFaults:
                 try:
                     self.cluster.wait(workload, timeout=timeout)
                 except WaitFailed:  # no other node takes the replacements
-                    self._note_end()
+                    self.note_end()
         return node
 
     def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str:
@@ -92,7 +92,7 @@ class WorkloadFaults:
         experiment = node_fault(self.cluster, f"lose-{domain}", "stop", nodes, prove_within=START)
         with self._running(experiment, workload):
             experiment.hold(seconds)
-            self._note_end()
+            self.note_end()
             restored_at = clock.now()
         if not self.cluster.capabilities.missing(["nodes:real"]):
             for pod in (pod for pod in pods if pod["spec"]["nodeName"] in nodes):
@@ -121,7 +121,7 @@ class WorkloadFaults:
             problem = "this provider cannot stop a whole cluster"
             remedy = "for other clusters, define the fault in a failover plan: docs/failover.md"
             raise UsageError(problem, value=cluster.state.provider, allowed=["kind"], remedy=remedy)
-        with ClusterLock(cluster, "lose-cluster", seconds + START), self._marked(f"{cluster.name} is lost") as fault:
+        with ClusterLock(cluster, "lose-cluster", seconds + START), self.marked(f"{cluster.name} is lost") as fault:
             entry = journal.intent("fault", cluster=cluster.name, on="all nodes", member=0) if journal else 0
             try:
                 faults.freeze_nodes()
@@ -130,7 +130,7 @@ class WorkloadFaults:
                     cluster.client.request("GET", "/version", timeout=1.0)
                     raise Inconclusive(f"the API server of {cluster.name} answers although its nodes are frozen")
                 clock.pause(hold.left)
-                self._note_end()
+                self.note_end()
             finally:
                 faults.heal()
                 if journal:
@@ -140,7 +140,7 @@ class WorkloadFaults:
         cluster = self.cluster
         nodes = sorted({pod["spec"]["nodeName"] for pod in self._pods(workload)})
         image = escape_pods.ensure_image(cluster)
-        with ClusterLock(cluster, "flood", seconds + START), self._marked("a neighbour floods the CPUs") as fault:
+        with ClusterLock(cluster, "flood", seconds + START), self.marked("a neighbour floods the CPUs") as fault:
             namespace = cluster.create_namespace("k8sha-neighbour")
             try:
                 burners = [self._burner(node, namespace, image, resources) for node in nodes]
@@ -148,7 +148,7 @@ class WorkloadFaults:
                     before = self._meters(pods)
                     fault.end = clock.now()
                     clock.pause(seconds)
-                    self._note_end()
+                    self.note_end()
                     used = min(map(Meter.since, self._meters(pods), before))
             finally:
                 with suppress(K8shaError):  # the run removes its objects at its end
@@ -170,7 +170,7 @@ class WorkloadFaults:
         pod["spec"]["containers"][0] |= {"args": ["stress", f"--cpus={threads}"], "resources": resources}
         return pod
 
-    def _note_end(self) -> None:
+    def note_end(self) -> None:
         for traffic in self.traffic:
             traffic.users.fault_ends.append(clock.now())
 
@@ -206,7 +206,7 @@ class WorkloadFaults:
             self.cluster.wait(workload)
 
     @contextmanager
-    def _marked(self, name: str) -> Iterator[Fault]:
+    def marked(self, name: str) -> Iterator[Fault]:
         fault = self._measurement.mark(Fault(name, clock.now()))
         yield fault
         fault.undone = clock.now()

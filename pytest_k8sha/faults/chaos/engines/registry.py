@@ -50,6 +50,10 @@ def engine_for(cluster: Cluster, order: ExperimentSpec, more: Engines = MappingP
     block = order.spec.manifest
     if order.spec.other_side is not None:
         return PartitionEngine(cluster)
+    if order.spec.calls is not None:
+        from pytest_k8sha.faults.calls.engine import CallsEngine
+
+        return CallsEngine(cluster)
     if block is None:
         return ENGINES[order.spec.block](cluster)
     group = str(block.object.get("apiVersion", "")).partition("/")[0]

@@ -1,0 +1,1 @@
+"""Faults on the calls of one workload, and the search for the faults that fail a test."""

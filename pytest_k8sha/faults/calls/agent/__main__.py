@@ -1,0 +1,85 @@
+"""``serve`` answers requests on its standard input, one line of JSON each. ``guard`` is the container's main process.
+
+The rules must never outlive the proxy. ``serve`` removes them when its input ends, or stays silent for `SILENCE`
+seconds. ``guard`` removes them when ``serve`` was killed, or the pod is deleted.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import json
+import os
+import resource
+import signal
+import socket
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from .network import Network
+from .pod import Pod
+
+SILENCE = 30.0
+_STATE = Path("/run/k8sha/pods")
+"""The UIDs of the pods that may have rules. ``serve`` holds a lock on the file."""
+
+
+async def _answer(request: dict[str, Any], pods: dict[str, Pod], chain: str) -> dict[str, Any]:
+    if "resolve" in request:
+        try:
+            found = await asyncio.get_running_loop().getaddrinfo(request["resolve"], None, type=socket.SOCK_STREAM)
+        except socket.gaierror:
+            found = []
+        return {"addresses": sorted({address[0] for *_, address in found})}
+    reports = {}
+    for uid, wanted in request["pods"].items():
+        if uid not in pods:
+            try:
+                pods[uid] = Pod(Network(uid, chain))
+            except LookupError:
+                continue
+            with _STATE.open("a") as state:
+                state.write(f"{uid}\n")
+        await pods[uid].configure(wanted)
+        reports[uid] = pods[uid].report()
+    return {"pods": reports}
+
+
+async def serve(chain: str) -> None:
+    requests, pods = asyncio.StreamReader(2**26), dict[str, Pod]()
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with _STATE.open("a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        try:
+            while line := (await asyncio.wait_for(requests.readline(), SILENCE)).strip():
+                try:
+                    answer = await _answer(json.loads(line), pods, chain)
+                except OSError as error:
+                    answer = {"error": str(error)}
+                sys.stdout.write(f"= {json.dumps(answer)}\n")
+                sys.stdout.flush()
+        finally:
+            for pod in pods.values():
+                pod.network.remove_rules()
+        _STATE.write_text("")
+        os.write(1, b"= {}\n")
+
+
+def guard(chain: str) -> None:
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    with _STATE.open("a") as lock:
+        while not signal.sigtimedwait([signal.SIGTERM], 0.2):
+            with suppress(BlockingIOError):
+                if _STATE.read_text():
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    break
+    for uid in _STATE.read_text().split():
+        with suppress(LookupError):
+            Network(uid, chain).remove_rules()
+
+
+if __name__ == "__main__":
+    asyncio.run(serve(sys.argv[2])) if sys.argv[1] == "serve" else guard(sys.argv[2])

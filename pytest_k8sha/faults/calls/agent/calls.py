@@ -1,0 +1,85 @@
+"""The faults that apply to a pod, and the calls that it has made."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import time
+from dataclasses import dataclass, field
+
+POLL = 0.02
+_NUMBERS = itertools.count(1)
+
+
+def number() -> int:
+    return next(_NUMBERS)
+
+
+@dataclass
+class Fault:
+    """``addresses`` are pairs of an IP address and a port; 0 is every port. A hang ends once a call has waited for
+    ``limit`` seconds."""
+
+    name: str
+    action: str
+    addresses: list[tuple[str, int]]
+    seconds: float = 0.0
+    status: int = 0
+    grpc_status: int = 0
+    limit: float = 0.0
+
+    def matches(self, destination: tuple[str, int]) -> bool:
+        return any(ip == destination[0] and port in {0, destination[1]} for ip, port in self.addresses)
+
+
+@dataclass
+class Call:
+    """A request, or for plain TCP the data that a client sends before the next reply. Its content is not kept.
+
+    ``outcome`` is empty while the client waits, and then answered, error, refused, cancelled (the client gave up), or
+    limit (it was still waiting at the limit of a hang).
+    """
+
+    destination: tuple[str, int]
+    protocol: str = "tcp"
+    host: str = ""
+    connection: int = field(default_factory=number)
+    id: int = field(default_factory=number)
+    start: float = field(default_factory=time.time)
+    end: float = 0.0
+    outcome: str = ""
+    fault: str = ""
+
+    def finish(self, outcome: str) -> None:
+        if not self.outcome:
+            self.outcome, self.end = outcome, time.time()
+
+
+@dataclass
+class Caller:
+    """One pod. ``expired`` names the hangs that have reached their limit."""
+
+    faults: list[Fault] = field(default_factory=list)
+    calls: list[Call] = field(default_factory=list)
+    expired: set[str] = field(default_factory=set)
+
+    def fault_on(self, destination: tuple[str, int]) -> Fault | None:
+        return next((f for f in self.faults if f.name not in self.expired and f.matches(destination)), None)
+
+    def add(self, call: Call, outcome: str = "") -> Call:
+        self.calls.append(call)
+        if outcome:
+            call.finish(outcome)
+        return call
+
+    async def hold(self, destination: tuple[str, int], waiting: dict[int, Call], arrived: float) -> None:
+        """Waits until data that arrived at this time may pass, and marks the ``waiting`` calls with the fault."""
+        while (fault := self.fault_on(destination)) and (
+            fault.action == "hang" or (fault.action == "delay" and time.time() < arrived + fault.seconds)
+        ):
+            for call in waiting.values():
+                call.fault = fault.name
+                if fault.limit and not call.outcome and time.time() > call.start + fault.limit:
+                    call.finish("limit")
+                    self.expired.add(fault.name)
+            await asyncio.sleep(POLL)

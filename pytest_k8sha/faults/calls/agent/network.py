@@ -1,0 +1,158 @@
+"""The network namespace of a pod: its sockets, its packet filter and its open connections."""
+
+from __future__ import annotations
+
+import ctypes
+import ipaddress
+import os
+import re
+import socket
+import struct
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+MARK = 0x6B38
+"""The mark of the proxy's own connections, which the rules skip."""
+
+_LIBC = ctypes.CDLL(None, use_errno=True)
+_CLONE_NEWNET, _PIDFD_GETFD, _ORIGINAL_DST = 0x40000000, 438, 80
+_ESTABLISHED, _LISTEN = "01", "0A"
+_NODE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_TABLES = ("nat", "filter")
+
+Address = tuple[str, int]
+
+
+class OpenConnection(NamedTuple):
+    port: int
+    destination: Address
+    inode: str
+
+
+def _checked(result: int) -> int:
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return result
+
+
+def _processes() -> Iterator[tuple[Path, str, int]]:
+    """Yields the folder, the cgroups and the network namespace of each process of the node."""
+    for folder in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            yield folder, (folder / "cgroup").read_text().replace("_", "-"), (folder / "ns/net").stat().st_ino
+
+
+class Network:
+    """Raises `LookupError` if the pod with this UID has no process outside the node's network."""
+
+    def __init__(self, uid: str, chain: str) -> None:
+        node = Path("/proc/1/ns/net").stat().st_ino
+        found = [(folder, inode) for folder, cgroups, inode in _processes() if uid in cgroups and inode != node]
+        if not found:
+            raise LookupError(uid)
+        sandbox, self._inode = min(found, key=lambda process: int(process[0].name))
+        self._namespace, self._chain = os.open(sandbox / "ns/net", os.O_RDONLY), chain
+        self._hooked: set[int] = set()
+
+    @contextmanager
+    def entered(self) -> Iterator[None]:
+        """Moves the calling thread into the namespace. The sockets that it creates stay there."""
+        with Path("/proc/thread-self/ns/net").open("rb") as own:
+            _checked(_LIBC.setns(self._namespace, _CLONE_NEWNET))
+            try:
+                yield
+            finally:
+                _checked(_LIBC.setns(own.fileno(), _CLONE_NEWNET))
+
+    def socket(self, version: int) -> socket.socket:
+        with self.entered():
+            created = socket.socket(socket.AF_INET if version == 4 else socket.AF_INET6)
+        created.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
+        created.setblocking(False)  # noqa: FBT003 - takes no keyword
+        return created
+
+    def _iptables(self, version: int, suffix: str, *arguments: str, text: str = "") -> str:
+        """Runs the node's own program, which suits the node's kernel."""
+        program = ("iptables" if version == 4 else "ip6tables") + suffix
+        with self.entered():
+            done = subprocess.run(
+                ["chroot", "/proc/1/root", program, "-w", *arguments],  # noqa: S607
+                input=text,
+                env={"PATH": _NODE_PATH},
+                capture_output=True,
+                text=True,
+                timeout=20,
+                check=False,
+            )
+        if done.returncode:
+            raise OSError(f"{program}: {done.stderr.strip()}")
+        return done.stdout
+
+    def set_rules(self, version: int, nat: list[str], filters: list[str]) -> None:
+        """Replaces the rules for the TCP packets that the pod sends."""
+        lines = []
+        for table, rules in zip(_TABLES, (nat, filters), strict=True):
+            lines += [f"*{table}", f":{self._chain} - [0:0]"]
+            lines += [] if version in self._hooked else [f"-I OUTPUT -j {self._chain}"]
+            lines += [f"-A {self._chain} -p tcp {rule}" for rule in (f"-m mark --mark {MARK} -j RETURN", *rules)]
+            lines.append("COMMIT")
+        self._iptables(version, "-restore", "--noflush", text="\n".join([*lines, ""]))
+        self._hooked.add(version)
+
+    def packet_counts(self, version: int) -> list[int]:
+        """Returns how many packets each of the ``filters`` of `set_rules` has matched."""
+        rules = self._iptables(version, "", "-v", "-S", self._chain)
+        return [int(count) for count in re.findall(r" -c (\d+) ", rules)[1:]]
+
+    def remove_rules(self) -> None:
+        for version in self._hooked or (4, 6):
+            for table in _TABLES:
+                lines = [f"*{table}", f"-D OUTPUT -j {self._chain}", f"-F {self._chain}", f"-X {self._chain}", "COMMIT"]
+                with suppress(OSError):  # there are none
+                    self._iptables(version, "-restore", "--noflush", text="\n".join([*lines, ""]))
+
+    def open_connections(self) -> list[OpenConnection]:
+        """Returns the connections that the pod has opened to other addresses."""
+        with self.entered():
+            tables = [path.read_text() for path in Path("/proc/thread-self/net").glob("tcp*")]
+        rows = [line.split() for table in tables for line in table.splitlines()[1:]]
+        listening = {_address(row[1])[1] for row in rows if row[3] == _LISTEN}
+        found = [(_address(row[1]), _address(row[2]), row[9]) for row in rows if row[3] == _ESTABLISHED]
+        return [
+            OpenConnection(local[1], remote, inode)
+            for local, remote, inode in found
+            if local[1] not in listening and remote[0] != local[0] and not ipaddress.ip_address(remote[0]).is_loopback
+        ]
+
+    def shut_down(self, connections: list[OpenConnection]) -> None:
+        """To its client, each connection looks like an idle one that the server has closed."""
+        names = {f"socket:[{connection.inode}]" for connection in connections}
+        for folder in self._members() if names else ():
+            for link in folder.glob("fd/*"):
+                with suppress(FileNotFoundError, ProcessLookupError):
+                    if (name := str(link.readlink())) in names:
+                        with os.fdopen(os.pidfd_open(int(folder.name)), "rb") as process:
+                            copy = _checked(_LIBC.syscall(_PIDFD_GETFD, process.fileno(), int(link.name), 0))
+                        with socket.socket(fileno=copy) as connection, suppress(OSError):  # already closed
+                            connection.shutdown(socket.SHUT_RDWR)
+                        names.remove(name)
+
+    def _members(self) -> list[Path]:
+        return [folder for folder, _, inode in _processes() if inode == self._inode and int(folder.name) != os.getpid()]
+
+
+def _address(text: str) -> Address:
+    """Parses an address of /proc/net/tcp, which prints 32-bit words in the machine's byte order."""
+    words, port = text.split(":")
+    ip = ipaddress.ip_address(b"".join(struct.pack("=I", int(word, 16)) for word in re.findall(".{8}", words)))
+    return str(getattr(ip, "ipv4_mapped", None) or ip), int(port, 16)
+
+
+def original_destination(connection: socket.socket) -> Address:
+    """Returns the address to which a redirected client wanted to connect."""
+    is_v4 = connection.family == socket.AF_INET
+    raw = connection.getsockopt(socket.IPPROTO_IP if is_v4 else socket.IPPROTO_IPV6, _ORIGINAL_DST, 28)
+    return str(ipaddress.ip_address(raw[4:8] if is_v4 else raw[8:24])), int.from_bytes(raw[2:4], "big")

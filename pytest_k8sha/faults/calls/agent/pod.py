@@ -1,0 +1,118 @@
+"""Intercepts the connections of one pod. The proxy's sockets are in the pod's network namespace, so servers and
+NetworkPolicies see the pod's own address."""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+from dataclasses import asdict
+from typing import Any
+
+from .calls import Call, Caller, Fault
+from .connection import Connection, Stream
+from .network import Address, Network, OpenConnection, original_destination
+from .packet_queue import PacketQueue
+
+_LOOPBACK = {4: "127.0.0.1", 6: "::1"}
+
+
+class Pod:
+    def __init__(self, network: Network) -> None:
+        self.network, self._caller = network, Caller()
+        self._wanted: dict[str, Any] = {}
+        self._ports: dict[int, int] = {}
+        """The proxy's port, by IP version."""
+        self._proxied: set[int] = set()
+        """The local ports of both halves of each proxied connection."""
+        self._refusals: dict[int, list[tuple[Fault, Address, int]]] = {}
+        """The rules that refuse connections, each with the number of packets that were already reported."""
+        self._queue: PacketQueue | None = None
+
+    async def configure(self, wanted: dict[str, Any]) -> None:
+        """``wanted`` has the IP ``versions``, the ``faults``, whether to proxy ``all`` connections, and whether to
+        ``close`` those that are not proxied."""
+        if wanted == self._wanted:
+            return
+        self._count_refusals()
+        self._caller.faults = faults = [Fault(**fault) for fault in wanted["faults"]]
+        self._caller.expired &= {fault.name for fault in faults}
+        for version in set(wanted["versions"]) - self._ports.keys():
+            listener = self.network.socket(version)
+            listener.bind((_LOOPBACK[version], 0))
+            await asyncio.start_server(self._serve, sock=listener, backlog=1024)
+            self._ports[version] = listener.getsockname()[1]
+        self._set_rules(faults, [], everything=wanted["all"])
+        await asyncio.sleep(0.005)  # accepts the connections that have just been redirected
+        direct = {c: self._caller.fault_on(c.destination) for c in self._direct()}
+        if held := [c for c, fault in direct.items() if fault and fault.action in {"hang", "delay"}]:
+            self._set_rules(faults, held, everything=wanted["all"])
+        # Only the proxy can answer with a status, so such a client has to connect again.
+        self.network.shut_down([c for c, f in direct.items() if wanted["close"] or (f and f.action == "status")])
+        self._wanted = wanted
+
+    def _direct(self) -> list[OpenConnection]:
+        return [c for c in self.network.open_connections() if c.port not in self._proxied]
+
+    def _set_rules(self, faults: list[Fault], held: list[OpenConnection], *, everything: bool) -> None:
+        queue = min(self._ports.values())
+        if held and not self._queue:
+            with self.network.entered():
+                self._queue = PacketQueue(self._caller, queue)
+        for version, port in self._ports.items():
+            # Without --syn, a connection that the kernel has not tracked so far would be redirected, and reset.
+            redirect = f"--syn -j REDIRECT --to-ports {port}"
+            targets = [(f, (ip, to)) for f in faults for ip, to in f.addresses if _version(ip) == version]
+            nat = [f"{_to(address)} {'-j RETURN' if f.action == 'refuse' else redirect}" for f, address in targets]
+            nat += [f"! -o lo {redirect}"] if everything else []
+            refusals = [(fault, address, 0) for fault, address in targets if fault.action == "refuse"]
+            filters = [f"{_to(address)} -j REJECT --reject-with tcp-reset" for _, address, _ in refusals]
+            filters += [
+                f"{_to(c.destination)} --sport {c.port} -j NFQUEUE --queue-num {queue} --queue-bypass"
+                for c in held
+                if _version(c.destination[0]) == version
+            ]
+            self.network.set_rules(version, nat, filters)
+            self._refusals[version] = refusals
+
+    def _count_refusals(self) -> None:
+        for version, rules in self._refusals.items():
+            counts = self.network.packet_counts(version) if rules else []
+            for index, (fault, address, reported) in enumerate(rules):
+                for _ in range(counts[index] - reported):
+                    self._caller.add(Call(address, fault=fault.name), "refused")
+                rules[index] = fault, address, counts[index]
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        destination = original_destination(writer.get_extra_info("socket"))
+        if ipaddress.ip_address(destination[0]).is_loopback:  # not redirected
+            writer.close()
+            return
+        ports = {writer.get_extra_info("peername")[1]}
+        self._proxied |= ports
+
+        async def connect() -> Stream:
+            server = self.network.socket(_version(destination[0]))
+            await asyncio.get_running_loop().sock_connect(server, destination)
+            ports.add(server.getsockname()[1])
+            self._proxied |= ports
+            return await asyncio.open_connection(sock=server)
+
+        try:
+            await Connection(self._caller, destination, (reader, writer)).run(connect)
+        finally:
+            self._proxied -= ports
+
+    def report(self) -> dict[str, Any]:
+        """Returns the open connections, the calls that are waiting, and those that ended since the last report."""
+        self._count_refusals()
+        calls, self._caller.calls = self._caller.calls, [call for call in self._caller.calls if not call.outcome]
+        connections = self.network.open_connections() if self._wanted.get("all") else []
+        return {"calls": list(map(asdict, calls)), "open": sorted({c.destination for c in connections})}
+
+
+def _version(ip: str) -> int:
+    return ipaddress.ip_address(ip).version
+
+
+def _to(address: Address) -> str:
+    return f"-d {ipaddress.ip_address(address[0])}" + (f" --dport {address[1]:d}" if address[1] else "")

@@ -1,0 +1,124 @@
+"""Starts the proxy on nodes, and talks to it through the API server."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters import helper_pods, undo
+from pytest_k8sha.clusters.kube.exec_session import ExecSession
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, RequestError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.settings import Settings
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+
+IMAGE = "python:3.13-alpine"
+START = 180.0
+_ANSWER = 60.0
+
+
+class Agents:
+    """One privileged pod on each node that has a caller. Not thread-safe."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster, self._namespace = cluster, ""
+        self._image = Settings.from_environment().proxy_image or IMAGE
+        self._chain = nonce("k8sha").upper()
+        """Unique, so that the agents remove only their own rules."""
+        self.sessions: dict[str, ExecSession] = {}
+        self._journalled: dict[str, int] = {}
+
+    def start(self, nodes: Collection[str]) -> None:
+        """Raises `NotEvaluated` if the image is not available, or does not run."""
+        cluster, new = self._cluster, sorted(set(nodes) - self.sessions.keys())
+        if not new:
+            return
+        if not self._namespace:
+            if ensure := getattr(cluster.provider, "ensure_image", None):
+                ensure(cluster.state, self._image)
+            level = {f"pod-security.kubernetes.io/{mode}": "privileged" for mode in ("enforce", "warn", "audit")}
+            self._namespace = cluster.create_namespace("k8sha-proxy", level)
+            sources = {path.name: path.read_text() for path in (Path(__file__).parent / "agent").glob("*.py")}
+            cluster.resource("v1", "ConfigMap").create(
+                {"metadata": {"name": "agent"}, "data": sources}, self._namespace
+            )
+        pods = [helper_pods.create(cluster.client, self._pod(node)) for node in new]
+        helper_pods.wait_for(
+            cluster,
+            pods,
+            what="the proxy's pods are ready",
+            timeout=START,
+            growth=1.1,
+            start_error=lambda _, reason: NotEvaluated(
+                f"the proxy cannot start from the image {self._image}: {reason}",
+                remedy="set K8SHA_PROXY_IMAGE to an image with Python 3.10 or newer",
+            ),
+        )
+        for node, pod in zip(new, pods, strict=True):
+            name = pod["metadata"]["name"]
+            # When its pod is deleted, an agent removes its rules.
+            delete = undo.Undo("DELETE", f"/api/v1/namespaces/{self._namespace}/pods/{name}")
+            self._journalled[node] = undo.begin(cluster, f"calls of the pods on {node}", [delete])
+            self.sessions[node] = ExecSession(cluster.client, name, self._namespace, self._command("serve"))
+
+    def _command(self, role: str) -> list[str]:
+        return ["python3", "-B", "-m", "agent", role, self._chain]
+
+    def _pod(self, node: str) -> Object:
+        container = {
+            "name": "proxy",
+            "image": self._image,
+            "imagePullPolicy": "IfNotPresent",
+            "command": self._command("guard"),
+            "workingDir": "/k8sha",
+            "securityContext": {"privileged": True, "runAsUser": 0},
+            "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
+            "volumeMounts": [
+                {"name": "agent", "mountPath": "/k8sha/agent"},
+                {"name": "run", "mountPath": "/run/k8sha"},
+            ],
+        }
+        spec = {
+            "nodeName": node,
+            "hostPID": True,
+            "restartPolicy": "OnFailure",
+            "automountServiceAccountToken": False,
+            "tolerations": [{"operator": "Exists"}],
+            "containers": [container],
+            "volumes": [{"name": "agent", "configMap": {"name": "agent"}}, {"name": "run", "emptyDir": {}}],
+        }
+        return {"metadata": {"name": nonce("proxy"), "namespace": self._namespace}, "spec": spec}
+
+    def ask(self, node: str, request: dict[str, Any]) -> dict[str, Any]:
+        """Raises `Inconclusive` if the agent has ended, or cannot change the pod's network."""
+        try:
+            _, line = self.sessions[node].ask(json.dumps(request).encode() + b"\n", b"= ", _ANSWER)
+        except RequestError as error:
+            raise Inconclusive(f"the proxy on node {node} has ended, and its faults with it: {error}") from error
+        answer: dict[str, Any] = json.loads(line)
+        if "error" in answer:
+            raise Inconclusive(f"the proxy on node {node} cannot intercept calls: {answer['error']}")
+        return answer
+
+    def stop(self) -> None:
+        """Never raises: the pod of an agent that does not answer removes the rules when the run deletes it."""
+        for node, session in self.sessions.items():
+            try:
+                session.ask(b"\n", b"= ", _ANSWER)
+            except K8shaError:
+                continue
+            finally:
+                session.close()
+            undo.end(self._cluster, self._journalled[node])
+        self.sessions = {}
+        if self._namespace:
+            try:
+                self._cluster.delete_namespace(self._namespace, wait=False)
+            except K8shaError:
+                return
+            self._namespace = ""

@@ -1,0 +1,83 @@
+"""Faults on calls as an experiment, and the measurement of their effect."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import is_serving
+from pytest_k8sha.faults.calls.application import Application
+from pytest_k8sha.faults.calls.proxy import Proxy
+from pytest_k8sha.faults.chaos import preflight
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.calls.fault import Call, CallFault
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+
+_EFFECTS = {"refuse": "refused", "hang": "held", "delay": "delayed", "status": "answered with an error"}
+
+
+def effect(fault: CallFault, calls: Sequence[Call]) -> Observation:
+    """Whether the fault has affected one of the calls."""
+    caller, target = fault.dependency
+    if count := sum(call.fault == str(fault) for call in calls):
+        return Observation(holds=True, seen=f"calls from {caller} to {target} were {_EFFECTS[fault.action]}: {count}")
+    if fault.action == "status" and (protocols := Counter(call.protocol for call in calls if not call.fault)):
+        wanted = "HTTP or gRPC" if fault.value.isdigit() else "gRPC"
+        seen = f"this status needs {wanted} without TLS, but the calls of {caller} use {', '.join(protocols)}"
+        return Observation(holds=False, seen=f"{seen}; use refuse, hang or delay")
+    return Observation(holds=False, seen=f"{caller} made no call to {target}")
+
+
+class CallsEngine:
+    """Runs the actions of the block ``calls`` (see `pytest_k8sha.faults.chaos.engine`)."""
+
+    name = "calls"
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster, self._undo = cluster, ExitStack()
+        self._pods: list[Object] = []
+
+    def _workloads(self, order: ExperimentSpec) -> tuple[Application, list[Object]]:
+        application = Application(self._cluster, lambda _: [])
+        application.namespaces = [order.spec.calls.namespace] if order.spec.calls else []
+        application.refresh()
+        callers = application.callers(order.spec.call_fault.dependency.caller)
+        return application, [pod for workload in callers for pod in workload.pods]
+
+    def resolve(self, order: ExperimentSpec) -> Candidates:
+        application, callers = self._workloads(order)
+        self._pods = [pod for workload in application.workloads for pod in workload.pods]
+        names = ", ".join(sorted(workload.name for workload in application.workloads)) or "none"
+        instead = f"`from` names no running workload (running: {names})"
+        return Candidates(tuple(map(preflight.pod_target, callers)), len(self._pods), "running pods", instead)
+
+    def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:  # noqa: ARG002
+        """The pods keep running, so only a system namespace is a risk."""
+        return {"system": preflight.pod_risks(self._pods, [], [target.uid for target in chosen])["system"]}
+
+    def steady(self, order: ExperimentSpec) -> Observation:
+        pods, caller = self._workloads(order)[1], order.spec.call_fault.dependency.caller
+        ready = sum(map(is_serving, pods))
+        return Observation(holds=0 < ready == len(pods), seen=f"{ready} of {len(pods)} pods of {caller} are ready")
+
+    def inject(self, plan: Plan) -> None:
+        self._proxy = Proxy(self._cluster, foreign=True)  # the preflight check has decided that
+        self._undo.callback(self._proxy.stop)
+        self._proxy.add_namespaces(target.namespace for target in plan.targets)
+        self._undo.enter_context(self._proxy.injected([plan.order.spec.call_fault]))
+
+    def observe(self, plan: Plan) -> Observation:
+        self._proxy.sync()
+        return effect(plan.order.spec.call_fault, self._proxy.calls())
+
+    def lasts(self, plan: Plan) -> bool:  # noqa: ARG002 - part of the Protocol
+        return True
+
+    def recover(self, plan: Plan) -> None:  # noqa: ARG002 - part of the Protocol
+        self._undo.close()

@@ -1,0 +1,133 @@
+"""What the runs of a search show about each dependency."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.faults.calls.search import Run, Search, dependencies
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.dependencies.edges import Need
+    from pytest_k8sha.faults.calls.fault import Dependency
+
+MARGIN = 0.25
+"""Seconds within which a service that passes a cancellation on ends its own call."""
+
+
+@dataclass(frozen=True)
+class Problem:
+    """``kind`` is no-timeout, timeout-order, retries, no-recovery or required."""
+
+    kind: str
+    text: str
+    run: Run
+
+
+@dataclass
+class Findings:
+    """``behind`` returns the workloads that answer the calls to a target. ``required`` is what the test allows to be
+    required, each as ``TARGET`` or ``CALLER -> TARGET``."""
+
+    search: Search
+    behind: Callable[[str], set[str]]
+    max_timeout: float
+    required: Collection[str] | None = None
+
+    @property
+    def runs(self) -> list[Run]:
+        return [run for run in self.search.results.values() if run.had_effect]
+
+    @property
+    def dependencies(self) -> list[Dependency]:
+        runs = (self.search.baseline, *self.search.results.values())
+        return list(dict.fromkeys(dependency for run in runs for dependency in run.counts))
+
+    def runs_of(self, dependency: Dependency) -> list[Run]:
+        return [run for run in self.runs if run.faults[-1].dependency == dependency]
+
+    def smallest_sets(self) -> list[Run]:
+        """Returns one failed run for each smallest set of dependencies whose faults fail the test."""
+        failed: dict[frozenset[Dependency], Run] = {}
+        for run in self.runs:
+            if run.failed:
+                failed.setdefault(frozenset(dependencies(run.faults)), run)
+        return [run for key, run in failed.items() if not any(other < key for other in failed)]
+
+    def need(self, dependency: Dependency) -> Need:
+        """Empty if the search has not shown it."""
+        sets = [run.faults for run in self.smallest_sets() if dependency in dependencies(run.faults)]
+        if sets:
+            return "required" if min(map(len, sets)) == 1 else "fallback"
+        skipped = any(dependency in dependencies(faults) for faults in self.search.untried)
+        actions = {run.faults[-1].action for run in self.runs_of(dependency)}
+        return "optional" if actions >= {"refuse", "hang"} and not skipped else ""
+
+    def attempts(self, run: Run) -> list[tuple[Dependency, int]]:
+        """Returns how often each caller tries a failing call, from the faulty dependency up the chain. gRPC opens
+        refused connections on its own schedule, and calls in the background distort a long hang: neither counts."""
+        fault, before = run.faults[-1], self.search.parent(run)
+        if fault.action not in {"refuse", "status"} or (
+            fault.action == "refuse" and "http2" in before.protocols(fault.dependency)
+        ):
+            return []
+        growth = {other: count / before.counts[other] for other, count in run.counts.items() if other in before.counts}
+        chain = [fault.dependency] if fault.dependency in growth else []
+        while chain and (outer := [d for d in growth if chain[-1].caller in self.behind(d.target) and d not in chain]):
+            chain.append(max(outer, key=growth.__getitem__))
+        totals = [max(1.0, growth[dependency]) for dependency in chain]
+        return [(d, max(1, int(own / outer))) for d, own, outer in zip(chain, totals, [*totals[1:], 1.0], strict=False)]
+
+    def problems(self) -> list[Problem]:
+        found: dict[tuple[str, Dependency], Problem] = {}
+        for run in self.runs:
+            for kind, text in (*self._timeouts(run), *self._retries(run), *self._unexpected(run)):
+                found.setdefault((kind, run.faults[-1].dependency), Problem(kind, text, run))
+        for run in self.search.unrecovered:
+            caller, target = run.faults[-1].dependency
+            text = f"{caller} does not recover within {self.search.recover_within:g} s after {target} works again"
+            found["no-recovery", run.faults[-1].dependency] = Problem("no-recovery", text, run)
+        return list(found.values())
+
+    def _timeouts(self, run: Run) -> Iterator[tuple[str, str]]:
+        fault = run.faults[-1]
+        (caller, target), held = fault.dependency, run.hits(fault)
+        if fault.action != "hang":
+            return
+        if any(call.outcome == "limit" for call in held):
+            # A long poll, or data that gets no reply, needs no timeout unless the test waits for it.
+            before = self.search.parent(run).calls
+            if run.blocked or any(
+                call.dependency == fault.dependency and call.outcome == "answered" for call in before
+            ):
+                yield "no-timeout", f"{caller} has no timeout for {target}: it still waits after {self.max_timeout:g} s"
+            return
+        outer = [
+            call
+            for call in run.calls
+            if not call.fault
+            and caller in self.behind(call.dependency.target)
+            and any(call.start <= inner.start < call.end for inner in held)
+        ]
+        last = max(outer, key=lambda call: call.end, default=None)
+        if last and last.outcome == "cancelled" and run.timeout and max(c.end for c in held) > last.end + MARGIN:
+            repeats = "" if run.timeout > last.waited else " on each attempt"
+            text = f"{last.dependency.caller} gives up on {last.dependency.target} after {last.waited:.1f} s, but "
+            yield "timeout-order", text + f"{caller} waits {run.timeout:.1f} s for {target}{repeats}"
+
+    def _retries(self, run: Run) -> Iterator[tuple[str, str]]:
+        chain = self.attempts(run)
+        retrying = [(dependency, count) for dependency, count in reversed(chain) if count > 1]
+        if len(retrying) > 1 and chain[0][1] > 1:
+            dependency = chain[0][0]
+            total = run.counts[dependency] // self.search.parent(run).counts[dependency]
+            factors = ", ".join(f"{d.caller} tries {d.target} {count} times" for d, count in retrying)
+            yield "retries", f"retries multiply, so that one call to {dependency.target} becomes {total}: {factors}"
+
+    def _unexpected(self, run: Run) -> Iterator[tuple[str, str]]:
+        caller, target = run.faults[0].dependency
+        names = {name for to in (target, target.rpartition(":")[0]) for name in (to, f"{caller}->{to}")}
+        listed = {"".join(entry.split()) for entry in self.required or ()}
+        if self.required is not None and run.failed and len(run.faults) == 1 and not names & listed:
+            yield "required", f"{caller} requires {target}, which the test does not list as required"

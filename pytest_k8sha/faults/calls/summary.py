@@ -1,0 +1,60 @@
+"""The result of a search as a table and as text."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.faults.calls.search import Faults, dependencies, describe
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.fault import Dependency
+    from pytest_k8sha.faults.calls.findings import Findings, Problem
+
+Replay = Callable[[Faults], str]
+"""Returns the command that replays the faults."""
+
+
+def rows(findings: Findings) -> list[dict[str, str]]:
+    return [_row(findings, dependency) for dependency in findings.dependencies]
+
+
+def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
+    runs = findings.runs_of(dependency)
+    hangs = [run for run in runs if run.faults[-1].action == "hang"]
+    timeouts = [run.timeout for run in hangs if run.timeout is not None]
+    attempts = [chain[0][1] for run in runs if (chain := findings.attempts(run))]
+    need: str = findings.need(dependency) or "unknown"
+    if need == "fallback":
+        sets = [dependencies(run.faults) for run in findings.smallest_sets()]
+        after = [keys[keys.index(dependency) + 1].target for keys in sets if dependency in keys[:-1]]
+        before = [keys[-2].target for keys in sets if dependency == keys[-1]]
+        need = f"falls back to {', '.join(dict.fromkeys(after))}" if after else f"fallback for {', '.join(before)}"
+    return {
+        "call": str(dependency),
+        "dependency": need,
+        "test fails on": ", ".join(dict.fromkeys(run.faults[-1].action for run in runs if run.failed)) or "-",
+        "timeout": f"{max(timeouts):.1f} s" if timeouts else f"> {findings.max_timeout:g} s" if hangs else "-",
+        "attempts": str(max(attempts, default="-")),
+    }
+
+
+def overview(findings: Findings, replay: Replay) -> list[str]:
+    """Returns the table of dependencies, the smallest sets of faults, and what was not tried."""
+    table = rows(findings)
+    cells = [list(table[0]), *(list(row.values()) for row in table)] if table else []
+    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in cells]
+    if sets := findings.smallest_sets():
+        lines += ["", "Smallest sets of faults that fail the test:", *(f"  {replay(run.faults)}" for run in sets)]
+    reasons: dict[str, list[str]] = {}
+    missed = {faults: "the call was not made" for faults, run in findings.search.results.items() if not run.had_effect}
+    for faults, reason in (missed | findings.search.untried).items():
+        reasons.setdefault(reason, []).append(describe(faults))
+    for reason, names in reasons.items():
+        lines += ["", f"Not tried, because {reason}:", *(f"  {name}" for name in names)]
+    return lines
+
+
+def problem_lines(problems: Sequence[Problem], replay: Replay) -> list[str]:
+    return [line for p in problems for line in (f"- {p.text}", f"    {replay(p.run.faults)}")]

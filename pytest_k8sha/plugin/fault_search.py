@@ -1,0 +1,157 @@
+"""Turns a test into a fault search (the marker ``k8sha_search``), or replays faults (``--k8sha-break``)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
+
+import pytest
+
+from pytest_k8sha.core import clock, commands
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.calls.fault import CallFault
+from pytest_k8sha.plugin.item_state import Case, case_of, is_search
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.findings import Findings
+    from pytest_k8sha.faults.calls.search import Faults
+    from pytest_k8sha.plugin.running_test import ClusterInTest
+    from pytest_k8sha.plugin.session import Session
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+SECTION = "fault search"
+
+
+@dataclass(frozen=True)
+class SearchSpec:
+    """The arguments of the marker, and the faults to replay."""
+
+    required: list[str] | None = None
+    namespaces: list[str] | None = None
+    budget: int = 100
+    max_timeout: float = 30.0
+    recover_within: float = 60.0
+    replay: Faults = ()
+
+    @classmethod
+    def of(cls, item: Any) -> SearchSpec:
+        """Raises `UsageError` for an invalid marker or fault."""
+        marker = item.get_closest_marker("k8sha_search")
+        arguments, allowed = marker.kwargs if marker else {}, [name for name in cls.__annotations__ if name != "replay"]
+        if unknown := [*(marker.args if marker else ()), *(arguments.keys() - set(allowed))]:
+            raise UsageError("the marker k8sha_search has no such argument", value=unknown[0], allowed=allowed)
+        for name, value in arguments.items():
+            if name in {"required", "namespaces"}:
+                if not isinstance(value, (list, tuple, set)) or not all(isinstance(entry, str) for entry in value):
+                    raise UsageError(f"`{name}` of the marker k8sha_search must be a list of names", value=value)
+            elif not isinstance(value, (int, float)) or value <= 0:
+                raise UsageError(f"`{name}` of the marker k8sha_search must be a positive number", value=value)
+        return cls(**arguments, replay=tuple(map(CallFault.parse, item.config.option.k8sha_break)))
+
+
+class FaultSearch:
+    def __init__(self, session: Session) -> None:
+        self._session, self._running = session, False
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> bool | None:
+        case = case_of(pyfuncitem)
+        if self._running or case is None or not is_search(pyfuncitem):
+            return None
+        if not case.cluster:
+            raise UsageError("a fault search runs on one cluster", remedy="use the fixture `cluster`, not `fleet`")
+        self._running = True
+        try:
+            self._search(case, SearchSpec.of(pyfuncitem))
+        except (Inconclusive, NotEvaluated) as error:  # a skip would keep CI green
+            case.judged = True
+            raise Inconclusive(str(error)) from None
+        finally:
+            self._running = False
+        return True
+
+    def _search(self, case: Case, spec: SearchSpec) -> None:
+        from pytest_k8sha.faults.calls.findings import MARGIN, Findings
+        from pytest_k8sha.faults.calls.runner import ProxiedTest
+        from pytest_k8sha.faults.calls.search import Search
+
+        cluster, timer = self._session.cluster(case.cluster), clock.Deadline(0)
+        test = cast("ClusterInTest", cluster.running_test)
+        proxy = test.proxy("k8sha_search", spec.namespaces or ())
+        proxy.hang_limit = spec.max_timeout + MARGIN
+        runner = ProxiedTest(cluster, proxy, partial(_run_once, case), test.ready_namespaces)
+        search = Search(runner, spec.budget, spec.recover_within, spec.replay)
+        findings = Findings(search, proxy.application.behind, spec.max_timeout, spec.required)
+        with runner.started() as first:
+            search.run(first)
+            # Counts and failures can be chance; measured timeouts cannot.
+            for problem in () if spec.replay else findings.problems():
+                if problem.kind in {"retries", "required"}:
+                    search.confirm(problem.run)
+        needs = {dependency: "" if spec.replay else findings.need(dependency) for dependency in findings.dependencies}
+        test.record_edges([proxy.edge(dependency, case.item.nodeid, need) for dependency, need in needs.items()])
+        case.judge.measure("runs of the test", runner.runs, "runs")
+        _conclude(case, findings, f"{runner.runs} runs in {timer.spent:.0f} s")
+
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        """pytest shows the sections of a test only if it fails."""
+        for report in terminalreporter.getreports("passed"):
+            for title, content in report.sections:
+                if title == f"Captured {SECTION} call":
+                    terminalreporter.write_sep("_", f"{SECTION}: {report.head_line}")
+                    terminalreporter.line(content)
+
+
+def _run_once(case: Case) -> BaseException | None:
+    """Only the first run adds to the test's report."""
+    judge = case.judge
+    findings, timelines = len(judge.findings), len(judge.timelines)
+    try:
+        case.item.ihook.pytest_pyfunc_call(pyfuncitem=case.item)
+    except (pytest.exit.Exception, NotEvaluated, UsageError):
+        raise
+    except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - whatever fails a test
+        return error
+    else:
+        unmet = [f for f in judge.findings[findings:] if f.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}]
+        return AssertionError(str(unmet[0])) if unmet else None
+    finally:
+        del judge.findings[findings or len(judge.findings) :], judge.timelines[timelines or len(judge.timelines) :]
+
+
+def _conclude(case: Case, findings: Findings, effort: str) -> None:
+    from pytest_k8sha.faults.calls import summary
+    from pytest_k8sha.faults.calls.engine import effect
+
+    search, replay = findings.search, partial(_replay_command, case.item)
+    lines = summary.problem_lines(problems := findings.problems(), replay)
+    if run := search.results.get(search.replay):
+        if missed := [seen.seen for fault in run.faults if not (seen := effect(fault, run.calls)).holds]:
+            raise Inconclusive(f"the fault had no effect: {missed[0]}")
+        if run.error:
+            run.error.add_note("\n".join(lines[::2]))
+            raise run.error
+        lines = lines[::2]
+    elif findings.dependencies:
+        case.judge.table("dependencies", summary.rows(findings))
+        case.item.add_report_section("call", SECTION, "\n".join([effort, *summary.overview(findings, replay)]))
+    if problems:
+        pytest.fail("\n".join([f"problems that the faults show: {len(problems)}", *lines]), pytrace=False)
+    if search.incomplete:
+        raise Inconclusive(f"{len(search.untried)} sets of faults were not tried, because {search.incomplete}")
+    if not findings.runs:
+        remedy = "name the application's namespaces with k8sha_search(namespaces=[…])"
+        raise Inconclusive("no fault had an effect: the test makes no workload call another", remedy=remedy)
+
+
+def _replay_command(item: pytest.Item, faults: Faults) -> str:
+    """Repeats the options for clusters that are on the command line; the ini file applies by itself."""
+    config = item.config
+    given = {argument.partition("=")[0] for argument in map(str, config.invocation_params.args)}
+    clusters = {name: config.getoption(name) for name in ("k8sha_cluster", "k8sha_fleet")}
+    kept = {name: value for name, value in clusters.items() if f"--{name.replace('_', '-')}" in given}
+    options = commands.options(**kept, k8sha_break=list(map(str, faults)))
+    return commands.command("pytest {} {}", config.cwd_relative_nodeid(item.nodeid), options)
