@@ -132,14 +132,16 @@ def _conclude(case: Case, findings: Findings, effort: str) -> None:
         if missed := [seen.seen for fault in run.faults if not (seen := effect(fault, run.calls)).holds]:
             raise Inconclusive(f"the fault had no effect: {missed[0]}")
         if run.error:
-            run.error.add_note("\n".join(lines[::2]))
+            for line in lines[::2]:
+                run.error.add_note(line)
             raise run.error
         lines = lines[::2]
     elif findings.dependencies:
         case.judge.table("dependencies", summary.rows(findings))
         case.item.add_report_section("call", SECTION, "\n".join([effort, *summary.overview(findings, replay)]))
     if problems:
-        pytest.fail("\n".join([f"problems that the faults show: {len(problems)}", *lines]), pytrace=False)
+        case.explained, count = True, "one problem" if len(problems) == 1 else f"{len(problems)} problems"
+        pytest.fail("\n".join([f"the faults show {count}:", *lines]), pytrace=False)
     if search.incomplete:
         raise Inconclusive(f"{len(search.untried)} sets of faults were not tried, because {search.incomplete}")
     if not findings.runs:

@@ -55,6 +55,8 @@ class Case:
     started: str = ""
     duration: float = 0.0
     concluded: bool = False
+    explained: bool = False
+    """The failure's message says all, so no logs are shown."""
     connected: bool = False
     """The set-up has reached the test's clusters, so using them creates none."""
     broken: str = ""

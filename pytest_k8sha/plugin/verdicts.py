@@ -254,7 +254,7 @@ class Verdicts:
         if diagnostics:
             data["diagnostics"] = diagnostics.data
             shown = diagnostics.brief if case.judged and diagnostics.notable else ""
-            if not case.judged and not explained:
+            if not (case.judged or case.explained or explained):
                 shown = diagnostics.with_log
             if shown:
                 report.sections.append(("k8sha: anomalies on the cluster", printable(shown)))

@@ -48,12 +48,13 @@ class Findings:
         return [run for run in self.runs if run.faults[-1].dependency == dependency]
 
     def smallest_sets(self) -> list[Run]:
-        """Returns one failed run for each smallest set of dependencies whose faults fail the test."""
+        """Returns a failed run for each smallest set of faults that fails the test, one for each set of dependencies."""
         failed: dict[frozenset[Dependency], Run] = {}
         for run in self.runs:
             if run.failed:
                 failed.setdefault(frozenset(dependencies(run.faults)), run)
-        return [run for key, run in failed.items() if not any(other < key for other in failed)]
+        sets = [set(run.faults) for run in self.runs if run.failed]
+        return [run for run in failed.values() if not any(other < set(run.faults) for other in sets)]
 
     def need(self, dependency: Dependency) -> Need:
         """Empty if the search has not shown it."""
@@ -82,7 +83,8 @@ class Findings:
     def problems(self) -> list[Problem]:
         found: dict[tuple[str, Dependency], Problem] = {}
         for run in self.runs:
-            for kind, text in (*self._timeouts(run), *self._retries(run), *self._unexpected(run)):
+            # A wrong timeout explains why the dependency is required.
+            for kind, text in (*self._retries(run), *(list(self._timeouts(run)) or self._unexpected(run))):
                 found.setdefault((kind, run.faults[-1].dependency), Problem(kind, text, run))
         for run in self.search.unrecovered:
             caller, target = run.faults[-1].dependency

@@ -119,6 +119,8 @@ class Search:
 
     def confirm(self, run: Run) -> None:
         """Repeats a run, and keeps the new result. Raises `Inconclusive` if the test then has the opposite one."""
+        if self.incomplete or self._is_stuck(run.faults):
+            return
         self._careful = self._effect_lasted = True
         self.budget += 1
         if self._try(run.faults) and self.results[run.faults].failed != run.failed:
@@ -153,10 +155,12 @@ class Search:
                 expanded.add(key)
                 yield from ((*faults, f) for f in _ways(dependency, run) if is_first or f.action == last.action)
 
+    def _is_stuck(self, faults: Faults) -> bool:
+        return any(run.faults[-1].dependency in dependencies(faults) for run in self.unrecovered)
+
     def _try(self, faults: Faults) -> bool:
         """Returns False if results were discarded, so that the plan has changed."""
-        stuck = {run.faults[-1].dependency for run in self.unrecovered}
-        if reason := self.incomplete or ("the caller would not recover" if stuck & {*dependencies(faults)} else ""):
+        if reason := self.incomplete or ("the caller would not recover" if self._is_stuck(faults) else ""):
             self.untried[faults] = reason
             return True
         if self.budget <= 0:

@@ -1,0 +1,102 @@
+"""Faults on calls and the fault search, on examples/bookstore with the commands of a user."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import signal
+import subprocess
+
+import pytest
+
+from pytest_k8sha.core.wait import eventually
+from tests.kind.example_project import DEV, team_in
+from tests.kind.kind_clusters import ROOT
+
+PYTHON = "localhost/k8sha/python:3"
+DEBIAN_PYTHON = b"""FROM rig/bookworm:latest
+RUN apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends python3-venv && \\
+  rm -rf /var/lib/apt/lists/* /var/cache/apt
+"""
+STORE = "bookstore"
+
+
+@pytest.fixture(scope="module")
+def team(engine, images, tmp_path_factory):
+    with team_in(tmp_path_factory.mktemp("team"), engine, images) as created:
+        folder = shutil.copytree(ROOT / "examples" / STORE, created.home / STORE)
+        shutil.copy(created.home / "shop" / "call_faults.py", folder)
+        if images.rigged:
+            engine.run("build", "--network", "host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600)
+            (folder / "Dockerfile").write_text(re.sub("FROM .*", f"FROM {PYTHON}", (folder / "Dockerfile").read_text()))
+            created.env["K8SHA_PROXY_IMAGE"] = PYTHON
+        engine.build("bookstore:dev", folder, timeout=300)
+        yield created
+
+
+def test_the_corrected_example_passes(team):
+    (result,) = team.passes(f"test_bookstore.py {DEV}", STORE)
+    assert {row["call"]: row["dependency"].split()[0] for row in result["tables"]["dependencies"]} == {
+        "frontend -> catalog": "required",
+        "catalog -> prices": "required",
+        "catalog -> stock": "optional",
+        "frontend -> recommendations": "falls",
+        "frontend -> bestsellers": "fallback",
+    }
+
+
+def test_the_search_finds_each_planted_flaw_and_its_command_replays_it(team):
+    (result,) = team.results(f"pytest test_flawed.py {DEV} || [ $? = 1 ]", STORE)
+    problems = dict(re.findall(r"(?m)^- (.*)\n +(pytest .*)$", result["reason"]))
+    flaws = ("retries multiply", "gives up on catalog", "no timeout for recommendations", "requires stock", "not recover")
+    assert sorted(sum(flaw in problem for problem in problems) for flaw in flaws) == [1] * len(problems) == [1] * 5
+    [(problem, command)] = [item for item in problems.items() if "no timeout" in item[0]]
+    (replay,) = team.results(f"{command} || [ $? = 1 ]", STORE)
+    assert replay["verdict"] == "failed"
+    assert problem in replay["reason"]
+
+
+def test_faults_on_one_call(team):
+    assert len(team.passes(f"call_faults.py -k 'not killed' {DEV}", STORE)) == 7
+
+
+def rules(engine, team):
+    """Returns the proxy's rules in all pods."""
+    script = "for net in /run/netns/*; do nsenter --net=$net iptables-save; done | grep K8SHA- || true"
+    context = re.search(r"context kind-(\S+?)\)", team.run("k8sha up --cluster dev=kind"))[1]
+    return "".join(engine.execute(node.name, "sh", "-c", script).stdout for node in engine.nodes(context))
+
+
+def test_the_rules_are_removed_when_the_run_is_killed(engine, team):
+    folder, command = team.home / STORE, ["pytest", "call_faults.py", "-k", "killed", *DEV.split()]
+    with subprocess.Popen(command, cwd=folder, env=team.env) as run:
+        try:
+            eventually((folder / "held").exists, timeout=300)
+            assert "REJECT" in rules(engine, team)
+        finally:
+            run.send_signal(signal.SIGKILL)
+    eventually(lambda: not rules(engine, team), timeout=60)
+    team.run("k8sha recover")
+
+
+DRILL = """
+scenario: the prices cannot be read
+people: {operator: ann, approver: bob}
+impact: disrupt
+objectives: {rto: excluded, rpo: excluded}
+probe: {url: "http://frontend.store", inside: true, namespace: store, timeout: 5s}
+setup:
+  - {name: create the namespace, apply: namespace.yaml}
+  - {name: deploy, apply: k8s.yaml, namespace: store}
+  - {name: wait, wait: recovery}
+steps:
+  - name: the stock hangs
+    experiment: {action: hang, calls: {namespace: store, from: catalog, to: stock}, hold: 3s}
+"""
+
+
+def test_a_drill_step_makes_a_call_hang(engine, team):
+    (team.home / STORE / "namespace.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: store}}")
+    (team.home / STORE / "stock.drill.yaml").write_text(DRILL)
+    assert "calls from catalog to stock were held" in team.run("k8sha drill run stock.drill.yaml --cluster dev=kind 2>&1", STORE)
+    assert not rules(engine, team)
