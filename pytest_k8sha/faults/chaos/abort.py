@@ -96,8 +96,7 @@ class Abort:
                 )
 
     def of(self, probe: Probe) -> Callable[[], Observation]:
-        """Returns the abort predicate on a running probe, for `pytest_k8sha.faults.chaos.experiment.Experiment`. Raises
-        as `fit` does."""
+        """Returns the abort predicate on a running probe, for an `Experiment`. Raises as `fit` does."""
         self.fit(probe.rate)
 
         def look() -> Observation:

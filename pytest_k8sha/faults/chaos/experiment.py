@@ -166,7 +166,9 @@ class Experiment:
         candidates = self.engine.resolve(self.order)
         targets = preflight.choose(candidates.targets, self.order.spec.choice, self.order.spec.seed)
         risks = {name: list(reasons) for name, reasons in self.engine.risks(self.order, targets).items()}
-        risks["foreign"] = self._foreign(tuple(dict.fromkeys((*targets, *candidates.beside))))
+        affected = () if self.cluster.state.made else dict.fromkeys((*targets, *candidates.beside))
+        foreign = [t for t in affected if not (t.namespace and self.cluster.guard.owns(t.namespace))]
+        risks["foreign"] = [f"{target} was not created by k8sha" for target in foreign]
         return preflight.plan(self.order, candidates, risks, targets)
 
     def _check_ceiling(self) -> None:
@@ -251,7 +253,6 @@ class Experiment:
             raise self._aborted(f"{reason}: {check.seen}")
 
     def _check_manual_abort(self) -> None:
-        """Raises `Aborted` after a manual abort."""
         check = self._manual_abort() if self._manual_abort is not None else None
         if check is not None and check.holds is True:
             raise self._aborted(check.seen)
@@ -266,22 +267,12 @@ class Experiment:
         self._watch()
         return self.engine.observe(plan)
 
-    # --- the steps ---------------------------------------------------------------------------------------------------
-
-    def _max_duration(self) -> float:
-        spec = self.order.spec
-        return SETTLE + spec.prove_within + spec.hold + spec.recover_within + _LOCK_MARGIN
-
     def _lock(self) -> AbstractContextManager[object]:
         if self._within is not None:
             return nullcontext()
-        return ClusterLock(self.cluster, self.order.name, self._max_duration(), folder=self._folder)
-
-    def _foreign(self, targets: tuple[Target, ...]) -> list[str]:
-        if self.cluster.state.made:
-            return []
-        foreign = [t for t in targets if not (t.namespace and self.cluster.guard.owns(t.namespace))]
-        return [f"{target} was not created by k8sha" for target in foreign]
+        spec = self.order.spec
+        duration = SETTLE + spec.prove_within + spec.hold + spec.recover_within + _LOCK_MARGIN
+        return ClusterLock(self.cluster, self.order.name, duration, folder=self._folder)
 
     def _is_steady(self, since: float | None = None) -> Observation:
         """The queries of the spec accept only samples from after ``since``."""
@@ -302,9 +293,7 @@ class Experiment:
     def _wait_for(self, check: Callable[[], Observation], seconds: float, condition: str) -> Observation:
         try:
             goal = f"{condition} ({self.order.title})"
-            return eventually(
-                check, what=goal, timeout=seconds, accept=_is_final, describe=lambda observation: observation.seen
-            )
+            return eventually(check, what=goal, timeout=seconds, accept=_is_final, describe=lambda o: o.seen)
         except WaitTimeout as error:
             problem = f"{condition} was not measured within {seconds:g} s"
             raise Inconclusive(f"{self.order.name}: {problem}: {error.last}") from error

@@ -37,7 +37,8 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
         documents = [(document, lines) for document, lines in parsed if document is not None]
         if not documents and len(problems) == before:
             problems.append(FileProblem(str(path), 0, "", "is empty"))
-        if any(_has_manifest(document) for document, _ in documents) and len(problems) == before:
+        has_manifest = any(format_of(d) or format_of(value_at(d, "spec.manifest.object")) for d, _ in documents)
+        if has_manifest and len(problems) == before:
             findings = linter.text(text_of(path), str(path))
             problems += [
                 FileProblem(f.path, f.line, f.field, f"{f.message} ({f.rule.id}; {f.remedy})")
@@ -85,8 +86,3 @@ def _read(
         return None
     Document(path, document, lines, problems).report_all(errors)
     return spec
-
-
-def _has_manifest(document: Any) -> bool:
-    """Whether a document is an engine manifest, or a K8shaExperiment that contains one."""
-    return bool(format_of(document) or format_of(value_at(document, "spec.manifest.object")))

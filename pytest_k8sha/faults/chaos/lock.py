@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from filelock import FileLock, Timeout
 
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError
 from pytest_k8sha.core.model import LABEL_RUN
@@ -86,10 +87,9 @@ class ClusterLock:
         except ApiError as error:
             if error.status != 409:
                 raise
-            existing = leases.find(NAME, NAMESPACE)
-            if existing is not None:
+            if existing := leases.find(NAME, NAMESPACE):
                 if not has_expired(existing, now):
-                    raise Locked(self._describe_holder(existing, now), remedy=_remedy(existing)) from error
+                    raise self._locked_by(existing, now) from error
                 with suppress(ApiError):  # another run just deleted it; the next create decides who wins
                     leases.delete(NAME, NAMESPACE, uid=existing["metadata"]["uid"])
             try:
@@ -117,25 +117,25 @@ class ClusterLock:
 
     def _lease(self, now: float) -> dict[str, Any]:
         stamp = _stamp(now)
-        process = ProcessId.own()
         return {
             "metadata": {"name": NAME, "annotations": {"k8sha.dev/experiment": self._experiment}},
             "spec": {
-                "holderIdentity": f"{self._cluster.run.id}/{self._cluster.run.owner}/{process.pid}",
+                "holderIdentity": f"{self._cluster.run.id}/{self._cluster.run.owner}/{ProcessId.own().pid}",
                 "leaseDurationSeconds": self._seconds,
                 "acquireTime": stamp,
                 "renewTime": stamp,
             },
         }
 
-    def _describe_holder(self, lease: Mapping[str, Any], now: float) -> str:
-        spec, meta = lease.get("spec") or {}, lease["metadata"]
-        experiment = (meta.get("annotations") or {}).get("k8sha.dev/experiment", "an experiment")
+    def _locked_by(self, lease: Mapping[str, Any], now: float) -> Locked:
+        spec, run = lease.get("spec") or {}, labels_of(lease).get(LABEL_RUN, "")
+        experiment = annotations_of(lease).get("k8sha.dev/experiment", "an experiment")
         remaining = int(spec.get("leaseDurationSeconds") or 0) - (age(lease, now) or 0.0)
-        return (
+        holder = f"run {run}" if run else "its run"
+        return Locked(
             f"{experiment} is running on cluster {self._cluster.name}, started by "
-            f"{spec.get('holderIdentity') or 'another run'}; "
-            f"its lock {NAMESPACE}/{NAME} expires in {remaining:.0f} s"
+            f"{spec.get('holderIdentity') or 'another run'}; its lock {NAMESPACE}/{NAME} expires in {remaining:.0f} s",
+            remedy=f"wait for it to end; if {holder} was killed, `k8sha recover` on its machine removes the lock",
         )
 
     def _release(self) -> None:
@@ -158,9 +158,3 @@ def has_expired(lease: Mapping[str, Any], now: float) -> bool:
 
 def _stamp(now: float) -> str:
     return datetime.fromtimestamp(now, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-
-
-def _remedy(lease: Mapping[str, Any]) -> str:
-    run = (lease["metadata"].get("labels") or {}).get(LABEL_RUN, "")
-    holder = f"run {run}" if run else "its run"
-    return f"wait for it to end; if {holder} was killed, `k8sha recover` on its machine removes the lock"

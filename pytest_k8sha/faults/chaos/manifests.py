@@ -41,8 +41,7 @@ def spec_from_manifest(document: dict[str, Any], **terms: Any) -> ExperimentSpec
         raise UsageError("; ".join(f"{name}: {why}" for name, why in unknown.items()))
     spec: dict[str, Any] = {"action": "apply", "manifest": {"object": document}}
     for term in TERMS:
-        text = annotations.get(PREFIX + term)
-        if text is None:
+        if (text := annotations.get(PREFIX + term)) is None:
             continue
         try:
             spec[term] = yaml_io.load(str(text))

@@ -55,23 +55,17 @@ def plan(
         reasons.append(f"{len(targets)} of {population} are {share:.0f} %, above the blast radius of {limit:g}%")
     notes = {**candidates.notes, "blast radius": f"{len(targets)} of {population} ({share:.0f} %)"}
     for rule, consequences in risks.items():
-        if not consequences:
-            continue
-        notes[rule] = "; ".join(consequences)
-        if rule not in order.spec.accept:
-            refused_rules.append(rule)
-            reasons += [f"{consequence} ({rule}: {RULES[rule]})" for consequence in consequences]
+        if consequences:
+            notes[rule] = "; ".join(consequences)
+            if rule not in order.spec.accept:
+                refused_rules.append(rule)
+                reasons += [f"{consequence} ({rule}: {RULES[rule]})" for consequence in consequences]
     if reasons:
-        raise Refused(order.name, reasons, remedy=_remedy(order, sorted(refused_rules)) if refused_rules else "")
+        accepted = f"[{', '.join(sorted(refused_rules))}]"  # in the syntax of the experiment's file
+        how = f'the annotation `k8sha.dev/accept: "{accepted}"`' if order.spec.manifest else f"`accept: {accepted}`"
+        remedy = f"choose other targets, or accept the risk with {how}" if refused_rules else ""
+        raise Refused(order.name, reasons, remedy=remedy)
     return Plan(order, targets, notes)
-
-
-def _remedy(experiment: ExperimentSpec, rules: list[str]) -> str:
-    """Explains how to accept these risks, in the syntax of the experiment's file."""
-    accepted = f"[{', '.join(rules)}]"
-    if experiment.spec.manifest is not None:
-        return f'choose other targets, or accept the risk with the annotation `k8sha.dev/accept: "{accepted}"`'
-    return f"choose other targets, or accept the risk with `accept: {accepted}`"
 
 
 def choose(targets: Iterable[Target], choice: Choice, seed: int) -> tuple[Target, ...]:
@@ -84,9 +78,6 @@ def choose(targets: Iterable[Target], choice: Choice, seed: int) -> tuple[Target
     elif choice.percent is not None:
         count = math.ceil(len(matching) * choice.percent / 100)
     return tuple(sorted(random.Random(seed).sample(matching, count)))  # noqa: S311 - repeatable, not secret
-
-
-# --- pods --------------------------------------------------------------------------------------------------------
 
 
 def fitting_pods(pods: Iterable[Object], selection: Pods) -> list[Object]:
@@ -123,8 +114,7 @@ def explain_no_match(
     names = [pod["metadata"]["name"] for pod in pods if runs(pod)]
     if missing := sorted({*selection.names}.difference(*(_names(pod) for pod in pods if runs(pod)))):
         return f"no such pod {', '.join(missing)}; there are {join_names(names)}"
-    containers = {c["name"] for pod in fitting_pods(pods, selection) for c in pod["spec"]["containers"]}
-    if containers:
+    if containers := {c["name"] for pod in fitting_pods(pods, selection) for c in pod["spec"]["containers"]}:
         return f"no such container {selection.container}; there are {join_names(containers)}"
     selector = selection.selector.as_labels()
     if any(selects(selector, workload.labels) for workload in workloads):
@@ -231,9 +221,6 @@ def lost_replicas(before: Mapping[str, int], now: Mapping[str, int]) -> str:
         for workload, count in sorted(before.items())
         if now.get(workload, 0) < count
     )
-
-
-# --- members -----------------------------------------------------------------------------------------------------
 
 
 def quorum(members: int) -> int:

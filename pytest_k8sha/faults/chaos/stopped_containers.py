@@ -83,6 +83,5 @@ def _set_suffix(cluster: Cluster, pod: Object, container: str, suffix: str) -> N
                 {"op": "test", "path": path, "value": spec["image"]},
                 {"op": "replace", "path": path, "value": image},
             ]
-            cluster.resource("v1", "Pod").patch(
-                name_of(pod), operations, pod["metadata"]["namespace"], content_type="application/json-patch+json"
-            )
+            name, namespace = name_of(pod), pod["metadata"]["namespace"]
+            cluster.resource("v1", "Pod").patch(name, operations, namespace, content_type="application/json-patch+json")

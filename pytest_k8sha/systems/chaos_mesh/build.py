@@ -55,8 +55,7 @@ def experiment(pods: Selected, kind: str, spec: Mapping[str, Any], *, name: str 
     }
     experiment_spec = spec_from_manifest(manifest, **terms)
     findings = Linter(accept=experiment_spec.spec.accept).manifest(MeshObject.of(experiment_spec).bounded().object)
-    errors = [f"{f.field}: {f.message} ({f.rule.id}; {f.remedy})" for f in findings if f.severity == "error"]
-    if errors:
+    if errors := [f"{f.field}: {f.message} ({f.rule.id}; {f.remedy})" for f in findings if f.severity == "error"]:
         raise UsageError(f"the experiment {experiment_spec.name} is invalid: {'; '.join(errors)}")
     return experiment_spec
 
@@ -86,9 +85,8 @@ def partition(
 
 def delay(pods: Selected, latency: str, *, jitter: str = "0ms", **terms: Any) -> ExperimentSpec:
     """Delays the outgoing packets of the pods by ``latency``, such as ``200ms``."""
-    return experiment(
-        pods, "NetworkChaos", {"action": "delay", "delay": {"latency": latency, "jitter": jitter}}, **terms
-    )
+    spec = {"action": "delay", "delay": {"latency": latency, "jitter": jitter}}
+    return experiment(pods, "NetworkChaos", spec, **terms)
 
 
 def loss(pods: Selected, percent: float, **terms: Any) -> ExperimentSpec:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
@@ -26,33 +25,18 @@ STALE_AFTER = 6.0
 """Seconds without a renewal after which no controller is active. The leader renews its Lease every two seconds."""
 
 
-@dataclass(frozen=True)
-class _Leadership:
-    """``why`` explains why no controller is active, and is empty if one is. ``lease`` is set if the Lease is stale."""
-
-    why: str = ""
-    namespace: str = ""
-    lease: Mapping[str, Any] | None = None
-
-
 def inactive_reason(cluster: Cluster) -> str:
     """Explains why no controller is active. Empty if one is, or if that is unknown.
 
     Raises `TransportError`, or an `ApiError` other than 403.
     """
-    return _leadership(cluster).why
+    return _leadership(cluster, release=False)
 
 
 def release_stale_lease(cluster: Cluster) -> str:
     """Like `inactive_reason`, but also releases the Lease of a terminated controller, as a graceful shutdown would. The
     next controller then acquires it within seconds."""
-    leadership = _leadership(cluster)
-    if leadership.lease is not None and has_ended(leadership.lease, install.controllers(cluster, leadership.namespace)):
-        version = leadership.lease["metadata"]["resourceVersion"]  # conflicts if the Lease has changed since
-        body = {"metadata": {"resourceVersion": version}, "spec": {"holderIdentity": None}}
-        with ApiError.suppress(403, 404, 409):  # after a refusal, wait for the Lease to expire
-            _leases(cluster).patch(LEASE, body, leadership.namespace)
-    return leadership.why
+    return _leadership(cluster, release=True)
 
 
 def leading_since(cluster: Cluster) -> datetime | None:
@@ -87,32 +71,36 @@ def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bo
     renewed = datetime.fromisoformat(spec["renewTime"])
     for pod in pods:
         hostname = str(pod["spec"].get("hostname") or pod["metadata"]["name"])[:63]
-        if not pod["spec"].get("hostNetwork") and host != hostname and not host.startswith(f"{hostname}."):
-            continue
-        if any(start <= renewed for start in _starts([pod])):
+        may_hold = pod["spec"].get("hostNetwork") or host == hostname or host.startswith(f"{hostname}.")
+        if may_hold and any(start <= renewed for start in _starts([pod])):
             return False
     return True
 
 
-def _leadership(cluster: Cluster) -> _Leadership:
+def _leadership(cluster: Cluster, *, release: bool) -> str:
     try:
         installation = install.find(cluster)
         lease = _leases(cluster).find(LEASE, installation.namespace) if installation.elects else None
     except NotEvaluated:
-        return _Leadership()
+        return ""
     except ApiError as error:
         if error.status != 403:
             raise
-        return _Leadership()
+        return ""
     if lease is None:
-        return _Leadership(installation.health)
+        return installation.health
     if not (lease.get("spec") or {}).get("holderIdentity"):
-        return _Leadership(installation.health or "no Chaos Mesh controller is the leader: the Lease has no holder")
+        return installation.health or "no Chaos Mesh controller is the leader: the Lease has no holder"
     seconds = age(lease, server_time(cluster))
     if seconds is None or seconds <= STALE_AFTER:
-        return _Leadership(installation.health)
+        return installation.health
+    if release and has_ended(lease, install.controllers(cluster, installation.namespace)):
+        version = lease["metadata"]["resourceVersion"]  # conflicts if the Lease has changed since
+        body = {"metadata": {"resourceVersion": version}, "spec": {"holderIdentity": None}}
+        with ApiError.suppress(403, 404, 409):  # after a refusal, wait for the Lease to expire
+            _leases(cluster).patch(LEASE, body, installation.namespace)
     reason = f"no Chaos Mesh controller is the leader: the Lease was last renewed {seconds:.0f} s ago"
-    return _Leadership(installation.health or reason, installation.namespace, lease)
+    return installation.health or reason
 
 
 def _leases(cluster: Cluster) -> Resource:

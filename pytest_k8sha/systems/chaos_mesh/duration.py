@@ -25,18 +25,14 @@ def fault_duration(manifest: Object) -> int | None:
         inner = started_object(manifest)
         return fault_duration(inner) if inner is not None else None
     if manifest.get("kind") != "Workflow":
-        return max(_part_duration(part) for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)]) or None
+        lasting = [part for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)] if not part.one_shot]
+        return max([0, *(_length(part.spec.get("duration")) or 0 for part in lasting)]) or None
     spans = list[tuple[int, int]]()
     by_name = {str(template.get("name")): template for template in templates(spec)}
     _walk(by_name, str(spec.get("entry")), 0, None, spans, ())
     if not spans:
         return None
-    length = max(end for _, end in spans) - max(begin for begin, _ in spans)
-    return length or None
-
-
-def _part_duration(part: Part) -> int:
-    return 0 if part.one_shot else max(0, _length(part.spec.get("duration")) or 0)
+    return max(end for _, end in spans) - max(begin for begin, _ in spans) or None
 
 
 def _length(text: object) -> int | None:
@@ -56,8 +52,7 @@ def _walk(
     template = by_name.get(name, {})
     if name in ancestors:  # a cycle, which the linter reports
         return begin
-    deadline = _length(template.get("deadline"))
-    if deadline is not None:
+    if (deadline := _length(template.get("deadline"))) is not None:
         until = begin + deadline if until is None else min(until, begin + deadline)
     kind, end = template.get("templateType"), begin
     children = template.get("children")
@@ -65,8 +60,6 @@ def _walk(
         ended = _walk(by_name, str(child), end if kind == "Serial" else begin, until, spans, (*ancestors, name))
         end = max(end, ended)
     embedded = parts({"kind": "Workflow", "spec": {"templates": [template]}})
-    for part in embedded:
-        fault_end = begin if until is None or part.one_shot else until
-        spans.append((begin, fault_end))
+    spans += [(begin, begin if until is None or part.one_shot else until) for part in embedded]
     # An experiment or Suspend template runs until its deadline.
     return until if until is not None and (embedded or kind == "Suspend") else end

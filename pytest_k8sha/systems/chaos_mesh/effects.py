@@ -7,12 +7,11 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity, units
-from pytest_k8sha.extension import Inconclusive, labels_of, selects
+from pytest_k8sha.extension import Inconclusive, is_ready, labels_of, selects
 from pytest_k8sha.faults.chaos.effects import connectivity
 from pytest_k8sha.faults.chaos.effects.before_after import Command, Commands, Proxied, port_of
 from pytest_k8sha.faults.chaos.effects.clock_skew import MIN_OFFSET, Clocks
 from pytest_k8sha.faults.chaos.effects.meters import Containers, Identities, Meter, Together, Unready, Usage, name_of
-from pytest_k8sha.rules.workloads.model import is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
@@ -71,20 +70,18 @@ def meters_of(
     selects again on each run. ``far`` has the other side of each network fault, by experiment index. Raises
     `Inconclusive` with every experiment that has no meter.
     """
-    meters = []
+    meters, missing = [], []
     for number, ((part, targets), matching) in enumerate(zip(experiments, fitting, strict=True)):
         pods, count = (targets, None) if part.stable else (matching, len(targets))
-        meters.append((part, meter(cluster, part, pods, count, far.get(number, ()))))
-    missing = [
-        f"{part.title}{' with a target' if part.aimed else ''}" for part, candidate in meters if candidate is None
-    ]
+        if built_in := meter(cluster, part, pods, count, far.get(number, ())):
+            meters.append(built_in)
+        else:
+            missing.append(f"{part.title}{' with a target' if part.aimed else ''}")
     if missing:
-        raise Inconclusive(
-            f"nothing measures the effect of {', '.join(missing)}, so it cannot be verified",
-            remedy="define a measure: the annotation k8sha.dev/measure, or `spec.manifest.measure` in a "
-            "K8shaExperiment",
-        )
-    return [candidate for _, candidate in meters if candidate is not None]
+        remedy = "define a measure: the annotation k8sha.dev/measure, or `spec.manifest.measure` in a K8shaExperiment"
+        problem = f"nothing measures the effect of {', '.join(missing)}, so it cannot be verified"
+        raise Inconclusive(problem, remedy=remedy)
+    return meters
 
 
 def custom_meter(cluster: Cluster, measure: Measure, hit: Collection[Object]) -> Meter:

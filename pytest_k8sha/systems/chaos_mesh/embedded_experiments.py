@@ -71,15 +71,9 @@ class Part:
     @property
     def silences(self) -> bool:
         """Whether the targets stop serving. A partition between two groups does not count; 100 % packet loss does."""
-        if self.aimed:
-            return False
-        return self.action in SILENCING or self._loses_all
-
-    @property
-    def _loses_all(self) -> bool:
         block = self.spec.get("loss")
         lost = block.get("loss") if self.action in {"loss", "netem"} and isinstance(block, dict) else None
-        return (units.number(str(lost)) or 0.0) >= 100
+        return not self.aimed and (self.action in SILENCING or (units.number(str(lost)) or 0.0) >= 100)
 
     @property
     def title(self) -> str:
@@ -122,7 +116,6 @@ def started_object(schedule: dict[str, Any]) -> dict[str, Any] | None:
 
 
 def templates(spec: dict[str, Any]) -> list[dict[str, Any]]:
-    """Returns the templates of a Workflow spec."""
     entries = spec.get("templates")
     return [template for template in entries if isinstance(template, dict)] if isinstance(entries, list) else []
 

@@ -71,28 +71,20 @@ class ChaosMesh:
         self._recovered = False
         self.rungs: list[RecoveryStep] = []
 
-    # --- preparation -------------------------------------------------------------------------------------------------
-
     def resolve(self, order: ExperimentSpec) -> Candidates:
         """Returns the pods that the manifest's selectors match. The seed decides which of them the mode picks."""
         mesh = MeshObject.of(order)
         selections = [(part, Selection.of(part.spec, mesh.namespace)) for part in mesh.parts]
-        unknown_fields = sorted({name for _, selection in selections for name in selection.unknown})
-        if unknown_fields:
+        if unknown_fields := sorted({name for _, selection in selections for name in selection.unknown}):
             problem = f"{mesh.order.name}: its selector has unsupported fields, so its targets cannot be determined"
             raise UsageError(problem, value=", ".join(unknown_fields))
         peers = {n: Selection.of(p.far, mesh.namespace) for n, p in enumerate(mesh.parts) if p.far is not None}
         namespaces = {space for _, selection in selections for space in selection.namespaces}
         per_pod_kinds = {CHILDREN[part.kind] for part in mesh.parts if part.kind in CHILDREN}
         peer_namespaces = {space for selection in peers.values() for space in selection.namespaces} - namespaces
+        spaces = namespaces | peer_namespaces
         installation = install.usable(
-            self._cluster,
-            mesh.order.name,
-            mesh.sent,
-            mesh.namespace,
-            namespaces | peer_namespaces,
-            per_pod_kinds,
-            mesh.starts,
+            self._cluster, mesh.order.name, mesh.sent, mesh.namespace, spaces, per_pod_kinds, mesh.starts
         )
         self._daemons = installation.daemons
         listed = self._cluster.resource("v1", "Pod")
@@ -102,9 +94,7 @@ class ChaosMesh:
         nodes = self._cluster.resource("v1", "Node").list() if by_node else []
         seed = mesh.order.spec.seed
         self._matching = [selection.fitting(pods, nodes) for _, selection in selections]
-        self._found = [
-            (p, s.taken(matching, seed)) for (p, s), matching in zip(selections, self._matching, strict=True)
-        ]
+        self._found = [(p, s.taken(fitting, seed)) for (p, s), fitting in zip(selections, self._matching, strict=True)]
         self._peers = {n: selection.taken(selection.fitting(peer_pods, nodes), seed) for n, selection in peers.items()}
         self._recovered = False
         chosen = {name_of(pod): pod for _, selected in self._found for pod in selected}
@@ -179,9 +169,8 @@ class ChaosMesh:
         waiting = [name_of(p) for p in relevant_pods if preflight.runs(p) and not is_ready(p)]
         terminating = [name_of(p) for p in relevant_pods if is_being_deleted(p)]
         if waiting or terminating:
-            return effect_absent(
-                f"not ready: {', '.join(waiting) or 'none'}; terminating: {', '.join(terminating) or 'none'}"
-            )
+            unready = f"not ready: {', '.join(waiting) or 'none'}"
+            return effect_absent(f"{unready}; terminating: {', '.join(terminating) or 'none'}")
         if fewer := preflight.lost_replicas(self._serving, preflight.serving(pods)):
             return effect_absent(fewer)
         if not relevant_pods:
@@ -207,8 +196,6 @@ class ChaosMesh:
                 else:
                     yield Observation(holds=True, seen=f"no longer in effect: {observation.seen}")
 
-    # --- the fault ---------------------------------------------------------------------------------------------------
-
     def inject(self, plan: Plan) -> None:
         """Records the baseline, then creates the object with its targets pinned by name."""
         mesh = MeshObject.of(plan.order)
@@ -220,9 +207,8 @@ class ChaosMesh:
         manifest["metadata"] = {k: v for k, v in manifest["metadata"].items() if k in {"labels", "annotations"}}
         manifest["metadata"]["name"] = name
         self._child_kinds = mesh.starts
-        self._entry = undo.begin(
-            self._cluster, f"{mesh.sent} {mesh.namespace}/{name}", way=undo_entry(mesh, name, self._affected_pods())
-        )
+        entry = undo_entry(mesh, name, self._affected_pods())
+        self._entry = undo.begin(self._cluster, f"{mesh.sent} {mesh.namespace}/{name}", way=entry)
         self._made = (mesh.sent, mesh.namespace, name, "")  # the object may exist even if the response is lost
         created = self._cluster.resource(API_VERSION, mesh.sent).create(manifest, mesh.namespace)
         self._made = (mesh.sent, mesh.namespace, name, created["metadata"]["uid"])
@@ -243,9 +229,9 @@ class ChaosMesh:
         if mesh.kind not in HOSTS:
             status = Status.of(obj)
             if not status.injected:
-                return effect_absent(
-                    f"not injected: {status.describe(self._events(kind, namespace, name))}{self._health()}"
-                )
+                reason = f"not injected: {status.describe(self._events(kind, namespace, name))}"
+                health = install.find(self._cluster).health
+                return effect_absent(f"{reason}; {health}" if health else reason)
             peers = {name_of(pod) for selected in self._peers.values() for pod in selected}
             if unexpected := set(status.pods) - self._names() - peers:
                 return effect_absent(f"it affected {', '.join(sorted(unexpected))}, which was not selected")
@@ -264,7 +250,6 @@ class ChaosMesh:
         return ""
 
     def _still_exists(self, pod: Object) -> bool:
-        """Whether the pod still exists with the same UID."""
         now = self._cluster.resource("v1", "Pod").find(pod["metadata"]["name"], pod["metadata"]["namespace"])
         return now is not None and now["metadata"]["uid"] == pod["metadata"]["uid"]
 
@@ -344,17 +329,14 @@ class ChaosMesh:
         longer_names = tuple(f"{other.name}-" for other, _ in self._found if other.name.startswith(f"{part.name}-"))
         for child_kind, meta in started(self._cluster.client, kind, namespace, name, self._child_kinds):
             child_name = str(meta["name"])  # starts with the name of its template
-            if child_kind != part.kind or (
-                part.name and (not child_name.startswith(f"{part.name}-") or child_name.startswith(longer_names))
-            ):
+            is_of_part = child_name.startswith(f"{part.name}-") and not child_name.startswith(longer_names)
+            if child_kind != part.kind or (part.name and not is_of_part):
                 continue
             status = Status.of(self._cluster.resource(API_VERSION, child_kind).find(meta["name"], namespace) or {})
             if status.ever_injected if part.one_shot else status.injected:
                 return ""
             reason = f"{child_kind} {meta['name']} is not injected: {status.describe()}"
         return reason
-
-    # --- helpers -----------------------------------------------------------------------------------------------------
 
     def _names(self) -> set[str]:
         return {name_of(pod) for _, selected in self._found for pod in selected}
@@ -369,10 +351,6 @@ class ChaosMesh:
         events = self._cluster.resource("v1", "Event").list(namespace, fields=fields)
         events.sort(key=lambda e: str(e.get("lastTimestamp") or e.get("eventTime") or ""))
         return tuple(str(e.get("message", "")) for e in events)
-
-    def _health(self) -> str:
-        health = install.find(self._cluster).health
-        return f"; {health}" if health else ""
 
 
 def await_observation(observe: Callable[[], Observation], goal: str, timeout: float) -> None:

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.undo_names import MESH
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.wait import await_no_problem
+from pytest_k8sha.core.wait import await_no_problem, wait_at_most
 from pytest_k8sha.extension import ApiError, NotEvaluated, WaitTimeout, eventually, is_being_deleted
 from pytest_k8sha.faults.chaos.terms import TOUCHED
 from pytest_k8sha.systems.chaos_mesh import controller_lease
@@ -107,7 +107,8 @@ class ForcedRecovery:
             remedy = "check the Chaos Mesh controller; its webhooks reject changes while it is down"
             raise NotUndone(f"{self} still exists: {steps}", remedy=remedy)
         if self.kind in PARENT_KINDS:
-            self._recover_children()
+            timeout = CHILDREN_TIMEOUT * self.steps.wait
+            eventually(self._recover_children, what=f"nothing of {self} is left", timeout=timeout, interval=0.2)
         leftovers = MeshLeftovers(self.client, self.kind, f"{self.namespace}/{self.name}", self.steps)
         leftovers.sweep(injected=self._was_injected, unrecovered=self._unrecovered_pods)
         leftovers.restore(self.pods)
@@ -126,16 +127,10 @@ class ForcedRecovery:
         since = self.leads() if self._seen and self.kind not in TRACEABLE_KINDS else None
         if since is None or datetime.fromisoformat(self._seen["metadata"]["creationTimestamp"]) >= since:
             return ()
-        return tuple(
-            pod for pod in Status.of(self._seen).unwritten(self.pods, since) if pod not in self._unrecovered_pods
-        )
+        unrecorded = Status.of(self._seen).unwritten(self.pods, since)
+        return tuple(pod for pod in unrecorded if pod not in self._unrecovered_pods)
 
-    def _recover_children(self) -> None:
-        """Recovers the children of this Schedule or Workflow until none is left."""
-        timeout = CHILDREN_TIMEOUT * self.steps.wait
-        eventually(self._recover_current_children, what=f"nothing of {self} is left", timeout=timeout, interval=0.2)
-
-    def _recover_current_children(self) -> bool:
+    def _recover_children(self) -> bool:
         """Recovers the current children, and returns whether there were none. WorkflowNodes disappear after their
         faults do, but can restart a fault until then (``pkg/workflow/controllers/chaos_node_reconciler.go``)."""
         try:
@@ -148,10 +143,8 @@ class ForcedRecovery:
             raise NotUndone(problem, remedy=remedy) from error
         for kind, meta in children:
             if kind != NODE:
-                reference = kind, self.namespace, meta["name"], meta["uid"]
-                ForcedRecovery(
-                    self.client, *reference, self.steps, self.idle, leads=self.leads, kinds=self.kinds
-                ).force_recovery()
+                child = self.client, kind, self.namespace, meta["name"], meta["uid"]
+                ForcedRecovery(*child, self.steps, self.idle, leads=self.leads, kinds=self.kinds).force_recovery()
         return not children
 
     @property
@@ -163,8 +156,6 @@ class ForcedRecovery:
         if experiment is not None and self.uid and experiment["metadata"].get("uid") != self.uid:
             return None  # a different object with the same name
         return experiment
-
-    # --- the steps ---------------------------------------------------------------------------------------------------
 
     def _step(self, name: str, act: Callable[[], str]) -> bool:
         """Runs one step, and returns whether the experiment is gone."""
@@ -188,13 +179,14 @@ class ForcedRecovery:
             status = self._status()
             if status is None:
                 return True
-            if _cannot_inject(status):
-                timeout = FAILED_INJECTION_TIMEOUTS[name]
+            if not status.ever_injected and any(record.failures for record in status.records):
+                timeout = FAILED_INJECTION_TIMEOUTS[name]  # the controller would retry forever
             else:
                 timeout = STEP_TIMEOUTS[name] + TIMEOUT_PER_TARGET * len(status.records)
             if spent >= timeout:
                 return False
-            if self._gone(min(POLL_INTERVAL, timeout - spent)):
+            seconds = min(POLL_INTERVAL, timeout - spent) * self.steps.wait
+            if wait_at_most(lambda: self._find() is None, goal=f"{self} is gone", timeout=seconds):
                 return True
             spent += POLL_INTERVAL
 
@@ -218,11 +210,6 @@ class ForcedRecovery:
             problem = f"{self} cannot be undone: {error}"
             raise NotUndone(problem, remedy="restore the Chaos Mesh controller, then run `k8sha recover`") from error
         return True
-
-    def _gone(self, seconds: float) -> bool:
-        with suppress(WaitTimeout):
-            return eventually(lambda: self._find() is None, what=f"{self} is gone", timeout=seconds * self.steps.wait)
-        return False
 
     def _delete(self) -> str:
         experiment = self._find()
@@ -257,11 +244,6 @@ class ForcedRecovery:
         return outcome
 
 
-def _cannot_inject(status: Status) -> bool:
-    """Whether every injection attempt has failed, so that the controller would retry forever."""
-    return not status.ever_injected and any(record.failures for record in status.records)
-
-
 def started(
     client: Client, kind: str, namespace: str, name: str, kinds: Collection[str] = ()
 ) -> list[tuple[str, dict[str, Any]]]:
@@ -269,12 +251,11 @@ def started(
     works after the owner is deleted, because its name is unique. ``kinds`` limits the search."""
     owners = {(kind, name)}
     descendants: dict[str, tuple[str, dict[str, Any]]] = {}
-    searched_kinds = kinds or (*PARENT_KINDS, NODE, *POD_KINDS)
-    listed = [
-        (child_kind, item["metadata"])
-        for child_kind in searched_kinds
-        for item in _listed(client, child_kind, namespace)
-    ]
+    listed: list[tuple[str, dict[str, Any]]] = []
+    for child_kind in kinds or (*PARENT_KINDS, NODE, *POD_KINDS):
+        with suppress(NotEvaluated):  # this kind is not installed
+            items = client.resource(API_VERSION, child_kind).list(namespace)
+            listed += [(child_kind, item["metadata"]) for item in items]
     while True:
         children = [
             (child_kind, meta)
@@ -286,13 +267,6 @@ def started(
             return list(descendants.values())
         owners |= {(child_kind, meta["name"]) for child_kind, meta in children}
         descendants |= {meta["uid"]: (child_kind, meta) for child_kind, meta in children}
-
-
-def _listed(client: Client, kind: str, namespace: str) -> list[dict[str, Any]]:
-    try:
-        return client.resource(API_VERSION, kind).list(namespace)
-    except NotEvaluated:
-        return []  # this kind is not installed
 
 
 def undo_entry(mesh: MeshObject, name: str, pods: Collection[str] = ()) -> dict[str, Any]:
@@ -309,14 +283,9 @@ def take_back(cluster: Cluster, undo_spec: Mapping[str, Any]) -> str:
         cluster.client.resource(API_VERSION, reference[0])
     except NotEvaluated:
         return _recover_after_uninstall(cluster.client, *reference, pods)
-    recovery = ForcedRecovery(
-        cluster.client,
-        *reference,
-        idle=partial(controller_lease.release_stale_lease, cluster),
-        pods=pods,
-        leads=partial(controller_lease.leading_since, cluster),
-        kinds=tuple(undo_spec.get("kinds") or ()),
-    )
+    idle = partial(controller_lease.release_stale_lease, cluster)
+    leads, kinds = partial(controller_lease.leading_since, cluster), tuple(undo_spec.get("kinds") or ())
+    recovery = ForcedRecovery(cluster.client, *reference, idle=idle, pods=pods, leads=leads, kinds=kinds)
     return "; ".join(map(str, recovery.force_recovery()))
 
 

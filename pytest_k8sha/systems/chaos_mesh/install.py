@@ -6,9 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import annotations_of
-from pytest_k8sha.extension import Inconclusive, NotEvaluated
-from pytest_k8sha.rules.workloads.model import is_ready
+from pytest_k8sha.extension import Inconclusive, NotEvaluated, annotations_of, is_ready, value_at
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP, plural
 
 if TYPE_CHECKING:
@@ -78,17 +76,17 @@ def find(cluster: Cluster) -> Installation:
     controller = deployments[0]
     namespace = controller["metadata"]["namespace"]
     daemons = cluster.resource("v1", "Pod").list(namespace, labels=f"{LABELS},{COMPONENT}={DAEMON}")
+    containers = value_at(controller, "spec.template.spec.containers") or []
     return Installation(
         namespace=namespace,
         wanted=int(controller.get("spec", {}).get("replicas", 1)),
         ready=int(controller.get("status", {}).get("readyReplicas") or 0),
         daemons=frozenset(p["spec"].get("nodeName", "") for p in daemons if is_ready(p)),
-        settings=_settings(controller),
+        settings={str(v["name"]): str(v.get("value", "")) for c in containers for v in c.get("env") or []},
     )
 
 
 def controllers(cluster: Cluster, namespace: str) -> list[dict[str, Any]]:
-    """Returns the controller's pods."""
     return cluster.resource("v1", "Pod").list(namespace, labels=f"{LABELS},{COMPONENT}={CONTROLLER}")
 
 
@@ -125,8 +123,7 @@ def usable(
     if installation.only and set(spaces) - {installation.only}:
         problem = f"{name} would not be injected: this Chaos Mesh is restricted to the namespace {installation.only}"
         raise Inconclusive(problem, value=", ".join(sorted(spaces)))
-    closed = [space for space in sorted(spaces) if installation.filters and not _is_open(cluster, space)]
-    if closed:
+    if closed := [space for space in sorted(spaces) if installation.filters and not _is_open(cluster, space)]:
         problem = f"{name} would not be injected: the controller filters namespaces, and some are not enabled for it"
         raise Inconclusive(problem, value=", ".join(closed), remedy=f"annotate the namespace with {ALLOWED}=enabled")
     if _may(cluster, "*", "*", ""):
@@ -137,10 +134,8 @@ def usable(
         if not _may(cluster, verb, resource, space)
     ]
     if refused:
-        raise Inconclusive(
-            f"{name} was not started, because it could not be undone or its recovery could not be verified: "
-            f"no permission to {', '.join(refused)}"
-        )
+        problem = f"{name} was not started, because it could not be undone or its recovery could not be verified"
+        raise Inconclusive(f"{problem}: no permission to {', '.join(refused)}")
     return installation
 
 
@@ -149,20 +144,7 @@ def _is_open(cluster: Cluster, namespace: str) -> bool:
 
 
 def _may(cluster: Cluster, verb: str, resource: str, namespace: str) -> bool:
-    attributes = {"verb": verb, "group": GROUP, "resource": resource, "namespace": namespace}
-    body = {
-        "apiVersion": "authorization.k8s.io/v1",
-        "kind": "SelfSubjectAccessReview",
-        "spec": {"resourceAttributes": attributes},
-    }
+    spec = {"resourceAttributes": {"verb": verb, "group": GROUP, "resource": resource, "namespace": namespace}}
+    body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec}
     path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
     return bool(cluster.client.request("POST", path, body=body)["status"].get("allowed"))
-
-
-def _settings(deployment: dict[str, Any]) -> dict[str, str]:
-    containers = deployment.get("spec", {}).get("template", {}).get("spec", {}).get("containers") or []
-    return {
-        str(variable["name"]): str(variable.get("value", ""))
-        for container in containers
-        for variable in container.get("env") or []
-    }

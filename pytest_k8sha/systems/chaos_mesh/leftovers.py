@@ -13,11 +13,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import controller
-from pytest_k8sha.core.wait import await_no_problem
-from pytest_k8sha.extension import ApiError, NotEvaluated, RequestError, WaitTimeout, eventually
+from pytest_k8sha.clusters.kube.objects import controller, is_serving
+from pytest_k8sha.core.wait import await_no_problem, wait_at_most
+from pytest_k8sha.extension import ApiError, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.faults.chaos.engines.pods import evict
-from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import Gone, NotUndone, RecoverySteps
 
@@ -128,12 +127,11 @@ class MeshLeftovers:
         if not remaining:
             return False
         meta = item["metadata"]
-        try:
-            patch = partial(resource.patch, meta["name"], {"spec": remaining}, meta["namespace"])
+        patch = partial(resource.patch, meta["name"], {"spec": remaining}, meta["namespace"])
+        with suppress(Gone):
             self.steps.change(f"{resource.kind.kind} {_key(meta)}", patch)
-        except Gone:
-            return False
-        return True
+            return True
+        return False
 
     def _wait_for_daemons(self, resource: Resource, swept: list[Object]) -> dict[str, str]:
         """Waits for the daemons to reconcile their objects. Returns the reason for each pod where that did not
@@ -141,14 +139,12 @@ class MeshLeftovers:
         pending = {_key(meta): "it could not be read" for meta in swept}
 
         def look() -> bool:
-            still_pending = {_key(meta): why for meta in swept if (why := self._pending_reason(resource, meta))}
-            pending.clear()
-            pending.update(still_pending)
+            nonlocal pending
+            pending = {_key(meta): why for meta in swept if (why := self._pending_reason(resource, meta))}
             return not pending
 
-        with suppress(WaitTimeout):
-            goal = f"the daemons reconcile their {resource.kind.kind}"
-            eventually(look, what=goal, timeout=DAEMON_TIMEOUT * self.steps.wait)
+        goal = f"the daemons reconcile their {resource.kind.kind}"
+        wait_at_most(look, goal=goal, timeout=DAEMON_TIMEOUT * self.steps.wait)
         return pending
 
     def _pending_reason(self, resource: Resource, meta: Object) -> str:

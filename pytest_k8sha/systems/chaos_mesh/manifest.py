@@ -59,8 +59,7 @@ class MeshObject:
         if block.count is not None or block.percent is not None:
             problem = f"{order.name}: the manifest sets the number of targets, so count and percent would be ignored"
             raise UsageError(problem, remedy="write mode: fixed or fixed-percent, and value, in the manifest")
-        remote = [part.kind for part in parts(manifest) if part.spec.get("remoteCluster")]
-        if remote:
+        if remote := [part.kind for part in parts(manifest) if part.spec.get("remoteCluster")]:
             problem = f"{order.name}: its {remote[0]} acts on another cluster (remoteCluster), which is not observed"
             raise UsageError(problem, remedy="run it on that cluster")
         return cls(order, manifest, once)
@@ -106,7 +105,13 @@ class MeshObject:
         Raises `UsageError` if the duration is shorter than the hold, or if the experiment in a Schedule has none.
         """
         spec = self.order.spec
-        self._check_workflow_duration()
+        length = fault_duration(self.object) if self.kind == "Workflow" else None
+        if length is not None and length / units.SECOND < spec.hold:
+            raise UsageError(
+                f"{self.order.name}: its Workflow would end its faults {text_of(length / units.SECOND)} after the last "
+                f"has started, but the hold time is {text_of(spec.hold)}",
+                remedy="give its templates longer deadlines",
+            )
         for part in self.parts:
             text = part.spec.get("duration")
             if part.one_shot or part.host == "Workflow":
@@ -144,15 +149,6 @@ class MeshObject:
                     template["deadline"] = min_duration
         return replace(self, object=changed)
 
-    def _check_workflow_duration(self) -> None:
-        length = fault_duration(self.object) if self.kind == "Workflow" else None
-        if length is not None and length / units.SECOND < self.order.spec.hold:
-            raise UsageError(
-                f"{self.order.name}: its Workflow would end its faults {text_of(length / units.SECOND)} after the last "
-                f"has started, but the hold time is {text_of(self.order.spec.hold)}",
-                remedy="give its templates longer deadlines",
-            )
-
     def pinned(
         self, targets: Mapping[int, list[dict[str, Any]]], far: Mapping[int, list[dict[str, Any]]] | None = None
     ) -> MeshObject:
@@ -160,11 +156,10 @@ class MeshObject:
         of each part, by index."""
         changed = copy.deepcopy(self.object)
         for number, part in enumerate(parts(changed)):
-            if not part.stable:
-                continue
-            _pin_selector(part.spec, targets[number], self.namespace)
-            if part.far is not None and far and far.get(number):
-                _pin_selector(part.far, far[number], self.namespace)
+            if part.stable:
+                _pin_selector(part.spec, targets[number], self.namespace)
+                if part.far is not None and far and far.get(number):
+                    _pin_selector(part.far, far[number], self.namespace)
         return replace(self, object=changed)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import labels_of, selects, value_at
+from pytest_k8sha.extension import annotations_of, labels_of, selects, value_at
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import FILTERS
 
 if TYPE_CHECKING:
@@ -52,11 +52,8 @@ class Selection:
     def fitting(self, pods: Iterable[Object], nodes: Iterable[Object] = ()) -> list[Object]:
         """Returns the matching pods, before the mode is applied. As in Chaos Mesh, this includes terminated pods,
         although nothing can be injected into them."""
-        pod_names = self.selector.get("pods")
-        if pod_names:  # overrides every other filter
-            return [
-                p for p in pods if p["metadata"]["name"] in (pod_names.get(p["metadata"].get("namespace", "")) or ())
-            ]
+        if names := self.selector.get("pods"):  # overrides every other filter
+            return [p for p in pods if p["metadata"]["name"] in (names.get(p["metadata"].get("namespace", "")) or ())]
         node_names = self._nodes(nodes)
         return [pod for pod in pods if self._matches(pod, node_names)]
 
@@ -88,30 +85,20 @@ class Selection:
         names, labels = self.selector.get("nodes") or [], self.selector.get("nodeSelectors") or {}
         if not names and not labels:
             return None
-        selected = set(names)
-        if labels:
-            selector = {"matchLabels": labels}
-            selected |= {n["metadata"]["name"] for n in nodes if selects(selector, labels_of(n))}
-        return selected
+        labelled = [n for n in nodes if selects({"matchLabels": labels}, labels_of(n))] if labels else []
+        return {*names, *(n["metadata"]["name"] for n in labelled)}
 
     def _matches(self, pod: Object, node_names: set[str] | None) -> bool:
-        meta, selector = pod["metadata"], self.selector
-        if meta.get("namespace", "") not in self.namespaces:
-            return False
-        if node_names is not None and pod.get("spec", {}).get("nodeName") not in node_names:
-            return False
-        rules = {
-            "matchLabels": selector.get("labelSelectors") or {},
-            "matchExpressions": selector.get("expressionSelectors") or [],
-        }
-        if not selects(rules, meta.get("labels") or {}):
-            return False
-        if not selects({"matchLabels": selector.get("annotationSelectors") or {}}, meta.get("annotations") or {}):
-            return False
-        fields = selector.get("fieldSelectors") or {}
-        if any(_field(pod, path) != str(value) for path, value in fields.items()):
-            return False
-        return _phase(str(pod.get("status", {}).get("phase", "")), selector.get("podPhaseSelectors") or [])
+        selector = self.selector
+        labels, expressions = selector.get("labelSelectors") or {}, selector.get("expressionSelectors") or []
+        return (
+            pod["metadata"].get("namespace", "") in self.namespaces
+            and (node_names is None or pod.get("spec", {}).get("nodeName") in node_names)
+            and selects({"matchLabels": labels, "matchExpressions": expressions}, labels_of(pod))
+            and selects({"matchLabels": selector.get("annotationSelectors") or {}}, annotations_of(pod))
+            and all(_field(pod, path) == str(value) for path, value in (selector.get("fieldSelectors") or {}).items())
+            and _phase(str(pod.get("status", {}).get("phase", "")), selector.get("podPhaseSelectors") or [])
+        )
 
 
 KNOWN = frozenset({"namespaces", "pods", "podPhaseSelectors", *FILTERS})

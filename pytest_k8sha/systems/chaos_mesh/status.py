@@ -31,14 +31,11 @@ class Record:
 
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> Record:
-        failures = [
-            str(event.get("message", ""))
-            for event in data.get("events") or []
-            if event.get("type") == "Failed" and event.get("message")
-        ]
+        events = data.get("events") or []
+        failures = [str(event["message"]) for event in events if event.get("type") == "Failed" and event.get("message")]
         done = [
             str(event["timestamp"])
-            for event in data.get("events") or []
+            for event in events
             if (event.get("type"), event.get("operation")) == ("Succeeded", "Apply") and event.get("timestamp")
         ]
         return cls(
@@ -86,7 +83,6 @@ class Status:
 
     @property
     def ever_injected(self) -> bool:
-        """Whether any record was injected at any time."""
         return any(r.injected >= 1 for r in self.records)
 
     @property
@@ -103,11 +99,8 @@ class Status:
     @property
     def recovered(self) -> bool:
         """Whether every record was injected and then recovered; an experiment that never began has not recovered."""
-        return (
-            self.desired == STOP
-            and bool(self.records)
-            and all(r.injected >= 1 and r.recovered >= 1 and r.phase == NOT_INJECTED for r in self.records)
-        )
+        undone = all(r.injected >= 1 and r.recovered >= 1 and r.phase == NOT_INJECTED for r in self.records)
+        return self.desired == STOP and bool(self.records) and undone
 
     @property
     def paused(self) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from email.utils import parsedate_to_datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError
@@ -57,12 +57,13 @@ class Clocks(TargetsMeter):
             response = self._cluster.client.answer(proxied(pod, port), timeout=10.0)
         except RequestError as error:
             raise Inconclusive(f"the clock of {pod} cannot be read: {error}") from error
-        now, late = clock.epoch(), deadline.passed
-        if late:
+        now = clock.epoch()
+        if deadline.passed:
             raise Inconclusive(f"the clock of {pod} cannot be read: its response took {deadline.spent:.1f} s")
-        refused = _refusal(response.body) if response.status >= 400 else ""
-        if refused:
-            raise Inconclusive(f"the clock of {pod} cannot be read: {refused}")
+        if response.status >= 400:
+            message, reason = str(response.body.get("message", "")), str(response.body.get("reason", ""))
+            if UNREACHED in message or is_servers_own(reason, message):  # the API server responded, not the pod
+                raise Inconclusive(f"the clock of {pod} cannot be read: {reason}: {message[:120]}")
         return server_date(response.headers, pod) - now
 
 
@@ -75,10 +76,3 @@ def server_date(headers: Mapping[str, str], pod: str) -> float:
         problem = f"the clock of {pod} cannot be read: its response has the Date header {text!r}"
         remedy = "define how to verify the fault with the annotation k8sha.dev/measure"
         raise Inconclusive(problem, remedy=remedy) from error
-
-
-def _refusal(body: Any) -> str:
-    """Returns the error if the API server responded instead of the pod, otherwise an empty string."""
-    message, reason = str(body.get("message", "")), str(body.get("reason", ""))
-    refused = UNREACHED in message or is_servers_own(reason, message)
-    return f"{reason}: {message[:120]}" if refused else ""

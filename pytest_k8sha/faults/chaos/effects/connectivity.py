@@ -52,19 +52,15 @@ def between(near: Sequence[Object], far: Sequence[Object]) -> list[Path]:
     paths: dict[str, Path] = {}
     for pods, peers in ((near, far), (far, near)):
         for pod in pods:
-            path = next(_paths(pod, peers), None)
+            path = next((Path(source, to, port_of(to)) for source, to in _pairs(pod, peers) if port_of(to)), None)
             if path is None:
                 return []
             paths[str(path)] = path
     return list(paths.values())
 
 
-def _paths(pod: Object, peers: Sequence[Object]) -> Iterator[Path]:
-    for other in peers:
-        if name_of(other) != name_of(pod):
-            for source, target in ((pod, other), (other, pod)):
-                if port_of(target):
-                    yield Path(source, target, port_of(target))
+def _pairs(pod: Object, peers: Sequence[Object]) -> list[tuple[Object, Object]]:
+    return [pair for other in peers if name_of(other) != name_of(pod) for pair in ((pod, other), (other, pod))]
 
 
 class Paths(BeforeAfterMeter):

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
 
 def effect_present(description: str) -> Observation:
-    """Returns an observation that the fault is in effect."""
     return Observation(holds=True, seen=description)
 
 
@@ -31,7 +30,6 @@ def effect_absent(description: str) -> Observation:
 
 
 def effect_unknown(description: str) -> Observation:
-    """Returns an observation that nothing could be measured."""
     return Observation(holds=None, seen=description)
 
 
@@ -95,10 +93,9 @@ class Identities:
             current = _current(self._cluster, pod)
             if current and current["metadata"]["uid"] == pod["metadata"]["uid"] and not is_being_deleted(current):
                 surviving.append(name_of(pod))
-        replaced = len(self._pods) - len(surviving)
         if not self._count:
             return effect_unknown("there is no pod to observe")
-        if replaced < self._count:
+        if (replaced := len(self._pods) - len(surviving)) < self._count:
             return effect_absent(f"{', '.join(surviving)} still running")
         return effect_present(f"{replaced} pods are gone (checked by UID)")
 
@@ -128,13 +125,11 @@ class Containers:
             return effect_unknown("there is no container to observe")
         return effect_present(f"{len(self._ids)} containers were restarted or stopped")
 
-    def _statuses(self) -> list[tuple[str, Object]]:
-        current_statuses = []
+    def _statuses(self) -> Iterator[tuple[str, Object]]:
         for pod in self._pods:
             statuses = {status["name"]: status for status in container_statuses(_current(self._cluster, pod))}
-            container_names = self._names or (pod["spec"]["containers"][0]["name"],)
-            current_statuses += [(f"{name_of(pod)}/{name}", statuses.get(name, {})) for name in container_names]
-        return current_statuses
+            for name in self._names or (pod["spec"]["containers"][0]["name"],):
+                yield f"{name_of(pod)}/{name}", statuses.get(name, {})
 
 
 class Unready(TargetsMeter):
@@ -192,15 +187,13 @@ class Usage(TargetsMeter):
             yield name, effect_present(description) if usage - baseline >= self._by else effect_absent(description)
 
     def _read(self) -> dict[str, float]:
+        key, scale = ("usageNanoCores", 1e9) if self._resource == "cpu" else ("workingSetBytes", 1.0)
         usage: dict[str, float] = {}
         for node in self._nodes:
             stats = self._cluster.client.request("GET", f"/api/v1/nodes/{node}/proxy/stats/summary", timeout=10.0)
             for pod in stats.get("pods") or []:
-                uid = pod["podRef"]["uid"]
-                if self._resource == "cpu" and "usageNanoCores" in (pod.get("cpu") or {}):
-                    usage[uid] = pod["cpu"]["usageNanoCores"] / 1e9
-                elif self._resource == "memory" and "workingSetBytes" in (pod.get("memory") or {}):
-                    usage[uid] = float(pod["memory"]["workingSetBytes"])
+                if key in (pod.get(self._resource) or {}):
+                    usage[pod["podRef"]["uid"]] = pod[self._resource][key] / scale
         return usage
 
 

@@ -7,10 +7,11 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.kube.objects import condition, container_statuses, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos import preflight
+from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.rules.workloads import operators
 from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy
 from pytest_k8sha.rules.workloads.model import age, budget_selects, controller, is_ready, is_serving, is_terminated
@@ -71,29 +72,25 @@ class BlockingBudgets:
                 matching = [budget for budget in budgets if budget_selects(budget, pod["metadata"])]
                 blockage = self._blockage(matching, pods)
                 selected = {p["metadata"]["uid"] for b in matching for p in pods if budget_selects(b, p["metadata"])}
-                unchanged = self._unchanged(target, (blockage, selected))
+                if target not in self._since or self._since[target][0] != (blockage, selected):
+                    self._since[target] = (blockage, selected), clock.now()
+                unchanged = clock.now() - self._since[target][1]
                 if blockage and (timed_out if blockage.grace is None else unchanged >= blockage.grace):
                     blockages[target] = blockage
         return blockages
-
-    def _unchanged(self, target: Target, state: object) -> float:
-        """Returns the seconds since the state last changed."""
-        if target not in self._since or self._since[target][0] != state:
-            self._since[target] = state, clock.now()
-        return clock.now() - self._since[target][1]
 
     def _blockage(self, budgets: list[Object], pods: list[Object]) -> Blockage | None:
         if not budgets:
             return None
         if len(budgets) > 1:
             return Blockage(
-                f"PodDisruptionBudgets {' and '.join(map(_name, budgets))} select the same pod, and the API server "
+                f"PodDisruptionBudgets {' and '.join(map(name_of, budgets))} select the same pod, and the API server "
                 "refuses to evict such a pod",
                 "change their selectors so that exactly one of them selects each pod",
                 STABLE,
             )
         [budget] = budgets
-        name = f"PodDisruptionBudget {_name(budget)} ({bound(budget)})"
+        name = f"PodDisruptionBudget {name_of(budget)} ({bound(budget)})"
         status = condition(budget, "DisruptionAllowed")
         if status.get("reason") == "SyncFailed":
             return Blockage(
@@ -172,10 +169,5 @@ def _is_broken(pod: Object) -> bool:
 
 
 def _backs_off(pod: Object) -> bool:
-    status = pod.get("status") or {}
-    containers = [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]
-    return any("BackOff" in ((c.get("state") or {}).get("waiting") or {}).get("reason", "") for c in containers)
-
-
-def _name(budget: Object) -> str:
-    return f"{budget['metadata']['namespace']}/{budget['metadata']['name']}"
+    containers = [*(value_at(pod, "status.initContainerStatuses") or []), *container_statuses(pod)]
+    return any("BackOff" in (value_at(container, "state.waiting.reason") or "") for container in containers)

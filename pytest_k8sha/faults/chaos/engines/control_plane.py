@@ -27,6 +27,9 @@ if TYPE_CHECKING:
 DONE = {"kill": "killed", "freeze": "stopped", "cut": "cut off", "restart": "restarted"}
 """The past participle of some actions, for findings."""
 
+_UNDONE_BY = {"freeze": "thaw", "fill": "relieve", "cut": "mend", "delay": "mend"}
+"""The method of `Faults` that undoes an action. For the other actions it is ``start``."""
+
 _MIN_READS = 3
 _MAX_EXTRA_READS = 50
 
@@ -86,19 +89,10 @@ class MembersEngine:
             self._baseline_latency = {target: self._round_trip(target, minimum) for target in plan.targets}
         self._before = {t: faults.instance(t.kind, t.member) for t in plan.targets}
         for target in plan.targets:
-            match action:
-                case "stop":
-                    faults.stop(target.kind, target.member)
-                case "kill" | "restart":
-                    faults.kill(target.kind, target.member)
-                case "freeze":
-                    faults.freeze(target.kind, target.member)
-                case "fill":
-                    faults.fill(target.kind, target.member)
-                case "cut":
-                    faults.cut(target.kind, target.member)
-                case "delay":
-                    faults.delay(target.kind, target.member, plan.order.spec.latency or 0.0)
+            if action == "delay":
+                faults.delay(target.kind, target.member, plan.order.spec.latency or 0.0)
+            else:  # the other actions are named after methods of `Faults`
+                getattr(faults, "kill" if action == "restart" else action)(target.kind, target.member)
         if action == "restart":  # start only after all targets are killed, so that they are down together
             for target in plan.targets:
                 faults.start(target.kind, target.member)
@@ -113,17 +107,7 @@ class MembersEngine:
         plan.undo_each(lambda target: self.give_back(plan.order.spec.action, target))
 
     def give_back(self, action: str, target: Target) -> None:
-        """Undoes an action on one member."""
-        faults = self._cluster.faults
-        match action:
-            case "freeze":
-                faults.thaw(target.kind, target.member)
-            case "fill":
-                faults.relieve(target.kind, target.member)
-            case "cut" | "delay":
-                faults.mend(target.kind, target.member)
-            case _:
-                faults.start(target.kind, target.member)
+        getattr(self._cluster.faults, _UNDONE_BY.get(action, "start"))(target.kind, target.member)
 
     def leader(self, component: str) -> int:
         """Returns the member that runs the component's leader. Raises `NoLeader` if there is none or it cannot be
@@ -233,8 +217,7 @@ def steady(cluster: Cluster) -> Observation:
     """Whether every API server reports ready, and every etcd member is healthy and follows the same leader."""
     servers = control_plane.known(cluster)
     answers = control_plane.answers(cluster, servers)
-    unhealthy = [finding for finding in control_plane.judge_health(servers, answers) if not finding.is_passed]
-    if unhealthy:
+    if unhealthy := [finding for finding in control_plane.judge_health(servers, answers) if not finding.is_passed]:
         return Observation(holds=False, seen=f"{unhealthy[0].subject}: {unhealthy[0].seen}")
     if not servers:
         return Observation(holds=None, seen="no API server is known")
@@ -274,14 +257,11 @@ def etcd_leader(cluster: Cluster) -> int:
 
 
 def _members(experiment: ExperimentSpec) -> Members:
-    members = experiment.spec.members
-    if members is None:
+    if experiment.spec.members is None:
         raise UsageError(f"{experiment.name}: this engine needs the block `members`", value=experiment.spec.block)
-    return members
+    return experiment.spec.members
 
 
 def _listener(cluster: Cluster, target: Target) -> Listener | None:
-    for listener in cluster.provider.listeners(cluster.state):
-        if (listener.component, listener.member) == (target.kind, target.member):
-            return listener
-    return None
+    listeners = cluster.provider.listeners(cluster.state)
+    return next((each for each in listeners if (each.component, each.member) == (target.kind, target.member)), None)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.kube.objects import controller, labels_of
+from pytest_k8sha.clusters.kube.objects import controller, labels_of, name_of
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.clusters.undo import Undo
 from pytest_k8sha.core import clock
@@ -34,15 +34,8 @@ CONDITION_TAINT_PREFIX = "node.kubernetes.io/"
 def node_fault_spec(name: str, action: str, nodes: Iterable[str], within: float) -> ExperimentSpec:
     """Returns the spec of a fault on these nodes, whose effect must be verified ``within`` that many seconds. It
     accepts outages and PodDisruptionBudget violations, because the calling check reports them."""
-    return order(
-        name,
-        action,
-        nodes={"names": sorted(nodes)},
-        blastRadius="100%",
-        accept=["outage", "budget", "foreign"],
-        proveWithin=f"{within:g}s",
-        recoverWithin="180s",
-    )
+    accept, timeouts = ["outage", "budget", "foreign"], {"proveWithin": f"{within:g}s", "recoverWithin": "180s"}
+    return order(name, action, nodes={"names": sorted(nodes)}, blastRadius="100%", accept=accept, **timeouts)
 
 
 class NodesEngine:
@@ -84,10 +77,7 @@ class NodesEngine:
             provider_partitions(self._cluster)
             if any(node_roles.is_control_plane(n) and _fits(n, selection) for n in nodes):
                 raise UsageError(f"{order.name}: a control plane node cannot be partitioned from its own API server")
-        self._taints = {
-            n["metadata"]["name"]: {key for key in _taints(n) if not key.startswith(CONDITION_TAINT_PREFIX)}
-            for n in nodes
-        }
+        self._taints = {name_of(n): {t for t in _taints(n) if not t.startswith(CONDITION_TAINT_PREFIX)} for n in nodes}
         matching = [n for n in nodes if is_ready(n) and _fits(n, selection)]
         targets = tuple(Target("Node", n["metadata"]["name"], uid=n["metadata"]["uid"]) for n in matching)
         return Candidates(targets, len(nodes), "nodes", "" if targets else _why_no_target(selection, nodes))
@@ -99,10 +89,9 @@ class NodesEngine:
         if order.spec.action == "drain":
             pods = [p for p in pods if preflight.owner_of(p)]
         budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list()
-        affected_uids = [
-            p["metadata"]["uid"] for p in pods if p["spec"].get("nodeName") in lost and not _is_skipped_by_drain(p)
-        ]
-        risks = preflight.pod_risks([p for p in pods if preflight.runs(p)], budgets, affected_uids)
+        on_nodes = [p for p in pods if p["spec"].get("nodeName") in lost]
+        uids = [p["metadata"]["uid"] for p in on_nodes if not _is_skipped_by_drain(p)]
+        risks = preflight.pod_risks([p for p in pods if preflight.runs(p)], budgets, uids)
         del risks["system"]  # every node runs system pods
         if order.spec.action == "drain":
             del risks["budget"]  # the eviction API enforces budgets
@@ -174,8 +163,6 @@ class NodesEngine:
             case _:  # API requests only, so this works without a provider
                 plan.undo_each(lambda target: self._uncordon(target.name))
 
-    # --- cordon and drain --------------------------------------------------------------------------------------------
-
     def _cordon(self, node: str) -> None:
         uncordon = Undo("PATCH", f"/api/v1/nodes/{node}", {"spec": {"unschedulable": None}}, MERGE)
         self._entries[node] = undo.begin(self._cluster, f"Node {node}", [uncordon])
@@ -189,9 +176,8 @@ class NodesEngine:
     def _pods_to_evict(self, plan: Plan, pods: list[Object]) -> set[Target]:
         """Returns the pods to evict. Pods without a controller go to `left`, as with `kubectl drain`."""
         names = {target.name for target in plan.targets}
-        evictable = [
-            p for p in pods if p["spec"].get("nodeName") in names and not _is_skipped_by_drain(p) and preflight.runs(p)
-        ]
+        on_nodes = [p for p in pods if p["spec"].get("nodeName") in names]
+        evictable = [p for p in on_nodes if not _is_skipped_by_drain(p) and preflight.runs(p)]
         if self._only:
             evictable = [p for p in evictable if (p["metadata"]["namespace"], p["metadata"]["name"]) in self._only]
         self.left = sorted(preflight.pod_target(p) for p in evictable if not preflight.owner_of(p))
@@ -255,7 +241,6 @@ def _fits(node: Object, selection: Nodes) -> bool:
 
 
 def _why_no_target(selection: Nodes, nodes: list[Object]) -> str:
-    """Explains why a selection matches no node."""
     zones = {labels_of(node).get(ZONE, "") for node in nodes} - {""}
     if selection.zone and selection.zone not in zones:
         return f"no such zone {selection.zone}; there are {preflight.join_names(zones)}"

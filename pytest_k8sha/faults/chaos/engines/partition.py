@@ -6,7 +6,7 @@ All other traffic continues, so clients still reach the pods. That is how a spli
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
 from pytest_k8sha.clusters.kube.objects import labels_of
@@ -86,7 +86,8 @@ class PartitionEngine:
         self._remote = [address for pod in remote for address in _pod_addresses(pod)]
         self._cluster, self._pods_engine = cluster, PodsEngine(cluster)
         self._partitioner = partitioner or partitioner_of(cluster)
-        self._cuts: list[_Cut] = []
+        self._cuts: list[tuple[Object, list[Address]]] = []
+        """Each partitioned target, with the addresses that it reached before."""
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
         candidates, other = self._pods_engine.resolve(order), _other_side(order)
@@ -110,36 +111,36 @@ class PartitionEngine:
                 raise Inconclusive(f"{preflight.pod_target(pod)} uses its node's network, so it cannot be partitioned")
         addresses = [address for pod in peers for address in _pod_addresses(pod)]
         api = self._api_addresses() if other.api_server else []
-        cuts = [_Cut(pod, self._partitioner.reaches(pod, [*addresses, *api])) for pod in targets]
-        for cut in cuts:
-            if not cut.reached:
+        cuts = [(pod, self._partitioner.reaches(pod, [*addresses, *api])) for pod in targets]
+        for pod, reached in cuts:
+            if not reached:
                 raise Inconclusive(
-                    f"{preflight.pod_target(cut.pod)} cannot reach the other side even without a partition, so the "
+                    f"{preflight.pod_target(pod)} cannot reach the other side even without a partition, so the "
                     "effect of one cannot be measured",
                     value=", ".join(map(str, [*addresses, *api])),
                 )
         blocked = list(dict.fromkeys([*addresses, *self._remote, *self._service_addresses(peers), *api]))
-        for cut in cuts:
-            self._cuts.append(cut)
-            self._partitioner.partition(cut.pod, blocked)
+        for pod, reached in cuts:
+            self._cuts.append((pod, reached))
+            self._partitioner.partition(pod, blocked)
 
     def observe(self, plan: Plan) -> Observation:  # noqa: ARG002 - part of the Protocol
-        def observe(cut: _Cut) -> Observation:
-            target = preflight.pod_target(cut.pod)
+        def observe(pod: Object, before: list[Address]) -> Observation:
+            target = preflight.pod_target(pod)
             current = self._cluster.resource("v1", "Pod").find(target.name, target.namespace)
             if current is None or current["metadata"]["uid"] != target.uid:
                 return Observation(holds=False, seen=f"{target} was deleted")
-            if reached := self._partitioner.reaches(cut.pod, cut.reached):
+            if reached := self._partitioner.reaches(pod, before):
                 return Observation(holds=False, seen=f"{target} still reaches {', '.join(map(str, reached))}")
-            return Observation(holds=True, seen=f"{target} no longer reaches {', '.join(map(str, cut.reached))}")
+            return Observation(holds=True, seen=f"{target} no longer reaches {', '.join(map(str, before))}")
 
-        return Observation.all_of(parallel_map(observe, self._cuts, workers=8))
+        return Observation.all_of(parallel_map(lambda cut: observe(*cut), self._cuts, workers=8))
 
     def lasts(self, plan: Plan) -> bool:  # noqa: ARG002 - part of the Protocol
         return True
 
     def recover(self, plan: Plan) -> None:
-        pods = {cut.pod["metadata"]["uid"]: cut.pod for cut in self._cuts}
+        pods = {pod["metadata"]["uid"]: pod for pod, _ in self._cuts}
         partitioned = replace(plan, targets=tuple(target for target in plan.targets if target.uid in pods))
         partitioned.undo_each(lambda target: self._partitioner.rejoin(pods[target.uid]))
         self._cuts = []
@@ -167,14 +168,6 @@ class PartitionEngine:
             for ip in service["spec"].get("clusterIPs") or []
             if ip != "None"
         ]
-
-
-@dataclass(frozen=True)
-class _Cut:
-    """A target, and the addresses that it reached before the partition."""
-
-    pod: Object
-    reached: list[Address]
 
 
 def _pod_addresses(pod: Object) -> list[Address]:

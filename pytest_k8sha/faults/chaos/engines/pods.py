@@ -79,9 +79,8 @@ class PodsEngine:
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         selection = _selection_of(order)
-        budgets = [
-            b for n in selection.namespaces for b in self._cluster.resource("policy/v1", "PodDisruptionBudget").list(n)
-        ]
+        listed = self._cluster.resource("policy/v1", "PodDisruptionBudget")
+        budgets = [budget for namespace in selection.namespaces for budget in listed.list(namespace)]
         risks = preflight.pod_risks(self._namespace_pods, budgets, [t.uid for t in chosen])
         risks["empty"] = preflight.unmatched_names(selection, self._pods.values())
         if order.spec.action == "evict":
@@ -105,10 +104,8 @@ class PodsEngine:
                     workload = Workload(obj)
                     if not any(selects(workload.spec.get("selector"), labels) for labels in target_labels):
                         continue
-                    ready = sum(
-                        p["metadata"]["namespace"] == namespace and selects(workload.spec.get("selector"), labels_of(p))
-                        for p in serving
-                    )
+                    local = [p for p in serving if p["metadata"]["namespace"] == namespace]
+                    ready = sum(selects(workload.spec.get("selector"), labels_of(p)) for p in local)
                     counted += 1
                     uncounted -= {str(workload), f"ReplicaSet {namespace}/{workload.name}"}
                     if ready < workload.replicas:
@@ -136,16 +133,13 @@ class PodsEngine:
             parallel_map(inject, plan.targets, workers=MAX_PARALLEL)
             return
         for target in plan.targets:
-            match action:
-                case "delete" | "kill":
-                    grace = 0 if action == "kill" else None
-                    self._cluster.resource("v1", "Pod").delete(
-                        target.name, target.namespace, uid=target.uid, grace=grace
-                    )
-                case "evict":
-                    evict(self._cluster.client, target.name, target.namespace, uid=target.uid)
-                case _:
-                    raise UsageError("this engine has no such action", value=action)
+            if action in {"delete", "kill"}:
+                grace = 0 if action == "kill" else None
+                self._cluster.resource("v1", "Pod").delete(target.name, target.namespace, uid=target.uid, grace=grace)
+            elif action == "evict":
+                evict(self._cluster.client, target.name, target.namespace, uid=target.uid)
+            else:
+                raise UsageError("this engine has no such action", value=action)
 
     def observe(self, plan: Plan) -> Observation:
         action, selection = plan.order.spec.action, _selection_of(plan.order)
@@ -172,10 +166,9 @@ class PodsEngine:
         return False  # the kubelet may legitimately kill a frozen container
 
     def recover(self, plan: Plan) -> None:
-        if plan.order.spec.action != "freeze":
-            return
-        selection = _selection_of(plan.order)
-        plan.undo_each(lambda target: self._cluster.faults.thaw_container(*self._container(target, selection)))
+        if plan.order.spec.action == "freeze":
+            selection = _selection_of(plan.order)
+            plan.undo_each(lambda target: self._cluster.faults.thaw_container(*self._container(target, selection)))
 
     def _why_no_target(self, selection: Pods) -> str:
         namespaces = [n["metadata"]["name"] for n in self._cluster.resource("v1", "Namespace").list()]

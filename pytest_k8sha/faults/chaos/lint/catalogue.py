@@ -49,7 +49,6 @@ def rules() -> list[Rule]:
 
 
 def markdown() -> str:
-    """Returns the documentation of all rules."""
     parts = [PREFACE + "".join(f"- {linter.note}\n" for linter in CHAOS_LINTERS if linter.note)]
     sections = _SECTIONS | {prefix: title for linter in CHAOS_LINTERS for prefix, title in linter.sections.items()}
     group = ""

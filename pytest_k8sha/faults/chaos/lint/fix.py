@@ -40,7 +40,7 @@ def fix(text: str, path: str = "", bundle: Bundle | None = None) -> Fixed:
     result = Fixed(text)
     refused: set[tuple[str, str]] = set()
     for _ in range(PASSES):
-        findings = _findings(result.text, path, bundle)
+        findings = Linter(bundle).text(result.text, path)
         fixable = [f for f in findings if f.edits and (f.rule.id, f.field) not in refused]
         if not fixable:
             break
@@ -70,10 +70,6 @@ def fix_file(path: Path, bundle: Bundle | None = None) -> list[LintFinding]:
     return result.applied
 
 
-def _findings(text: str, path: str, bundle: Bundle | None) -> list[LintFinding]:
-    return Linter(bundle).text(text, path)
-
-
 def _is_safe(old: str, new: str, chosen: list[LintFinding], path: str, bundle: Bundle | None) -> bool:
     before, _ = tree.parse(old)
     after, mistakes = tree.parse(new)
@@ -85,5 +81,5 @@ def _is_safe(old: str, new: str, chosen: list[LintFinding], path: str, bundle: B
         edited = any(start <= last and first <= end for start, end in touched)
         if not edited and left.root.plain() != right.root.plain():
             return False
-    errors = sum(f.severity == "error" for f in _findings(old, path, bundle))
-    return sum(f.severity == "error" for f in _findings(new, path, bundle)) <= errors
+    errors = [sum(f.severity == "error" for f in Linter(bundle).text(text, path)) for text in (old, new)]
+    return errors[1] <= errors[0]

@@ -71,13 +71,12 @@ def check(report: Report, root: Node) -> Node | None:
 def terms(report: Report, root: Node) -> None:
     """Validates the ``k8sha.dev/`` annotations of an engine manifest."""
     annotations = root.get("metadata", "annotations")
-    names = annotations.entries if annotations is not None else {}
-    if annotations is None or not any(name.startswith(PREFIX) for name in names):
+    if annotations is None or not any(name.startswith(PREFIX) for name in annotations.entries):
         return
-    unknown = unknown_annotations(names)
-    for name, reason in unknown.items():
-        report.add(TERM, names[name], reason, key=True)
-    if unknown:
+    names = annotations.entries
+    if unknown := unknown_annotations(names):
+        for name, reason in unknown.items():
+            report.add(TERM, names[name], reason, key=True)
         return
     from pytest_k8sha.core.yaml_io.models import validate  # imported late, as above
     from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
@@ -97,8 +96,7 @@ def accepts(root: Node) -> Collection[str]:
     if is_own(root):
         node = root.get("spec", "accept")
         return node.texts if node is not None else ()
-    annotations = root.get("metadata", "annotations")
-    return re.findall(r"[a-z]+", (annotations.text(ACCEPT) if annotations is not None else None) or "")
+    return re.findall(r"[a-z]+", root.text("metadata", "annotations", ACCEPT) or "")
 
 
 def drop_accepted(report: Report, begun: int, accepted: Collection[str]) -> None:
@@ -108,7 +106,6 @@ def drop_accepted(report: Report, begun: int, accepted: Collection[str]) -> None
 
 
 def validation_message(mistake: Any) -> str:
-    """Returns the message for a pydantic error."""
     if mistake["type"] == "extra_forbidden":
         return "unknown field"
     return str(mistake["msg"]).removeprefix("Value error, ")
@@ -116,9 +113,5 @@ def validation_message(mistake: Any) -> str:
 
 def _node(root: Node, path: tuple[int | str, ...]) -> Node:
     """Returns the node of a field, or its nearest parent if the field is missing."""
-    node = root
-    for step in path:
-        if (child := node.child(step)) is None:
-            break
-        node = child
-    return node
+    child = root.child(path[0]) if path else None
+    return root if child is None else _node(child, path[1:])

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.faults.chaos import terms
 from pytest_k8sha.faults.chaos.lint import k8sha_experiment
@@ -36,7 +36,6 @@ class Result(LintResult):
         return super(Result, self).exit_code or (0 if self.objects else 5)
 
     def catalogue(self) -> list[Rule]:
-        """Returns every rule of the linter."""
         return rules()
 
 
@@ -57,7 +56,10 @@ class Linter:
         try:
             text = source.read(path)
         except FileProblems as error:
-            self._unreadable(error.problems[0])
+            problem = error.problems[0]
+            finding = UNREADABLE.finding(problem.path, problem.line, int(problem.line > 0), "", problem.message)
+            self.result.findings.append(finding)
+            self.result.files += 1
         else:
             self.text(text, str(path))
 
@@ -74,12 +76,9 @@ class Linter:
             for root in objects(document.root):
                 if k8sha_experiment.is_own(root):
                     count += 1
-                    embedded = k8sha_experiment.check(report, root)
-                    if embedded is not None:
+                    if embedded := k8sha_experiment.check(report, root):
                         self._object(report, embedded, document, k8sha_experiment.accepts(root))
-                    continue
-                match = self._object(report, root, document, k8sha_experiment.accepts(root))
-                if match is not None:
+                elif match := self._object(report, root, document, k8sha_experiment.accepts(root)):
                     count += 1
                     k8sha_experiment.terms(report, root)
                     self._collisions(report, root, *match)
@@ -100,26 +99,16 @@ class Linter:
     def _object(
         self, report: Report, root: tree.Node, document: tree.Document, accepted: Collection[str]
     ) -> tuple[ManifestLinter, Identity] | None:
-        first = len(report.findings)
-        match = self._check(report, root, document) if version_and_kind(report, root) else None
+        first, match = len(report.findings), None
+        for linter in CHAOS_LINTERS if version_and_kind(report, root) else ():
+            bundle = self.bundle if self.bundle and self.bundle.group in {"", linter.group} else None
+            if identity := linter.check(report, root, bundle, document.shared):
+                match = linter, identity
+                break
         k8sha_experiment.drop_accepted(report, first, {*self._accept, *accepted})
         if document.shared or "sops" in root.entries:  # an edit would change the aliases too, or break SOPS' checksum
             report.findings[first:] = [replace(finding, edits=()) for finding in report.findings[first:]]
         return match
-
-    def _check(
-        self, report: Report, root: tree.Node, document: tree.Document
-    ) -> tuple[ManifestLinter, Identity] | None:
-        for linter in CHAOS_LINTERS:
-            bundle = self.bundle if self.bundle and self.bundle.group in {"", linter.group} else None
-            if identity := linter.check(report, root, bundle, document.shared):
-                return linter, identity
-        return None
-
-    def _unreadable(self, problem: FileProblem) -> None:
-        self.result.files += 1
-        finding = UNREADABLE.finding(problem.path, problem.line, int(problem.line > 0), "", problem.message)
-        self.result.findings.append(finding)
 
     def _collisions(self, report: Report, root: tree.Node, linter: ManifestLinter, identity: Identity) -> None:
         kind, namespace, name = identity
@@ -162,8 +151,7 @@ def files(paths: Iterable[Path]) -> list[Path]:
     for path in paths:
         if path.is_dir():
             listing = source.listing(path)
-            nested_paths = [*listing.files, *(Path(problem.path) for problem in listing.problems)]
-            manifests += nested_paths or [path / "*.yaml"]
+            manifests += [*listing.files, *(Path(problem.path) for problem in listing.problems)] or [path / "*.yaml"]
         else:
             manifests.append(path)
     return list(dict.fromkeys(manifests))

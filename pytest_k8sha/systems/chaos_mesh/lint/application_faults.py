@@ -153,40 +153,9 @@ JVM_EITHER = Rule(
 )
 
 IO_METHODS = frozenset(
-    [
-        "lookup",
-        "forget",
-        "getattr",
-        "setattr",
-        "readlink",
-        "mknod",
-        "mkdir",
-        "unlink",
-        "rmdir",
-        "symlink",
-        "rename",
-        "link",
-        "open",
-        "read",
-        "write",
-        "flush",
-        "release",
-        "fsync",
-        "opendir",
-        "readdir",
-        "releasedir",
-        "fsyncdir",
-        "statfs",
-        "setxattr",
-        "getxattr",
-        "listxattr",
-        "removexattr",
-        "access",
-        "create",
-        "getlk",
-        "setlk",
-        "bmap",
-    ]
+    """lookup forget getattr setattr readlink mknod mkdir unlink rmdir symlink rename link open read write flush release
+    fsync opendir readdir releasedir fsyncdir statfs setxattr getxattr listxattr removexattr access create getlk setlk
+    bmap""".split()  # noqa: SIM905
 )
 HTTP_METHODS = frozenset(["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "TRACE", "CONNECT"])
 IO_BLOCKS = {"latency": "delay", "fault": "errno", "attrOverride": "attr", "mistake": "mistake"}
@@ -200,7 +169,6 @@ JVM_FIELDS = {
 
 
 def io(subject: Subject) -> None:
-    """Applies the rules for IOChaos."""
     report, spec, action = subject.report, subject.spec, subject.action
     action = {"delay": "latency", "errno": "fault"}.get(action, action)
     needed = IO_BLOCKS.get(action)
@@ -222,18 +190,15 @@ def io(subject: Subject) -> None:
     for node in spec.members_at("methods"):
         if isinstance(node.value, str) and node.value.lower() not in IO_METHODS:
             report.add(METHOD, node, f"{short(node.value)!r} is not a file system call")
-    mistake = spec.get("mistake")
-    if mistake is not None and isinstance(mistake.value, dict):
-        missing = [n for n in ("filling", "maxOccurrences", "maxLength") if mistake.get(n) is None]
+    if (mistake := spec.get("mistake")) and isinstance(mistake.value, dict):
+        missing = ", ".join(n for n in ("filling", "maxOccurrences", "maxLength") if mistake.get(n) is None)
         if missing:
-            report.add(MISTAKE, mistake, f"{', '.join(missing)} missing", key=True)
+            report.add(MISTAKE, mistake, f"{missing} missing", key=True)
 
 
 def _is_blank(node: Node | None) -> bool:
     """Whether a block is missing or contains no value. The API server accepts such a block, and it has no effect."""
-    return node is None or all(
-        descendant.value is None or isinstance(descendant.value, dict | list) for descendant in node.walk()
-    )
+    return node is None or all(below.value is None or isinstance(below.value, dict | list) for below in node.walk())
 
 
 def _paths(subject: Subject) -> None:
@@ -252,7 +217,6 @@ def _paths(subject: Subject) -> None:
 
 
 def dns(subject: Subject) -> None:
-    """Applies the rules for DNSChaos."""
     report, spec = subject.report, subject.spec
     patterns = spec.get("patterns")
     if patterns is None or not patterns.value:
@@ -269,7 +233,6 @@ def dns(subject: Subject) -> None:
 
 
 def http(subject: Subject) -> None:
-    """Applies the rules for HTTPChaos."""
     report, spec = subject.report, subject.spec
     abort = spec.get("abort")
     aborts = abort is not None and abort.value is not False
@@ -314,7 +277,6 @@ def _patch(subject: Subject, patch: Node | None) -> None:
 
 
 def block(subject: Subject) -> None:
-    """Applies the rules for BlockChaos."""
     report, spec = subject.report, subject.spec
     if spec.get("delay") is None:
         if subject.action == "delay":
@@ -328,7 +290,6 @@ def block(subject: Subject) -> None:
 
 
 def jvm(subject: Subject) -> None:
-    """Applies the rules for JVMChaos."""
     report, spec, action = subject.report, subject.spec, subject.action
     action_node = spec.get("action")
     missing = [name for name in JVM_FIELDS.get(action, ()) if spec.get(name) is None]
@@ -341,12 +302,9 @@ def jvm(subject: Subject) -> None:
             report.add(JVM_NEEDS, action_node, f"action {action} needs {' or '.join(alternatives)}")
         elif len(present) == 2:
             report.add(JVM_EITHER, spec.get(present[1]), f"action {action} takes {' or '.join(alternatives)}", key=True)
-    memory = spec.text("memType")
-    if memory is not None and memory not in {"stack", "heap"}:
-        report.add(JVM_NEEDS, spec.get("memType"), f"{short(memory)!r} is neither stack nor heap")
-    version = spec.text("mysqlConnectorVersion")
-    if version is not None and version not in {"5", "8"}:
-        report.add(JVM_NEEDS, spec.get("mysqlConnectorVersion"), f"{short(version)!r} is neither 5 nor 8")
+    for name, values in {"memType": ("stack", "heap"), "mysqlConnectorVersion": ("5", "8")}.items():
+        if (text := spec.text(name)) is not None and text not in values:
+            report.add(JVM_NEEDS, spec.get(name), f"{short(text)!r} is neither {' nor '.join(values)}")
     for name in ("latency", "cpuCount"):
         number = spec.number(name)
         if number is not None and number <= 0 and name in {*JVM_FIELDS.get(action, ()), *(alternatives or ())}:

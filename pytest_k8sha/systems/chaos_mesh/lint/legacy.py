@@ -6,17 +6,9 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Rule
+from pytest_k8sha.rules.lint.engine import text_edits
 from pytest_k8sha.rules.lint.engine.finding import Edit, Report
-from pytest_k8sha.rules.lint.engine.text_edits import (
-    Edits,
-    comments_of,
-    is_alone,
-    one_line,
-    removed,
-    renamed,
-    replaced,
-    wrapped,
-)
+from pytest_k8sha.rules.lint.engine.text_edits import Edits, one_line, removed, renamed, replaced, wrapped
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, Subject
 
 if TYPE_CHECKING:
@@ -122,17 +114,14 @@ def check_object(report: Report, root: Node) -> None:
     """Checks the API group of the object and of its annotations."""
     version = root.get("apiVersion")
     if version is not None and str(version.value).startswith("pingcap.com/"):
-        report.add(GROUP, version, f"{version.value} is from versions before 1.0", edits=replaced(version, _VERSION))
+        edits = replaced(version, "chaos-mesh.org/v1alpha1")
+        report.add(GROUP, version, f"{version.value} is from versions before 1.0", edits=edits)
     for name, node in root.entries_at("metadata", "annotations").items():
         prefix, slash, rest = name.partition("/")
         if slash and prefix.endswith("pingcap.com"):
             new = f"{prefix.removesuffix('pingcap.com')}chaos-mesh.org/{rest}"
-            report.add(
-                ANNOTATION, node, "has no effect in 2.x", key=True, remedy=f"write {new}", edits=renamed(node, new)
-            )
-
-
-_VERSION = "chaos-mesh.org/v1alpha1"
+            edits = renamed(node, new)
+            report.add(ANNOTATION, node, "has no effect in 2.x", key=True, remedy=f"write {new}", edits=edits)
 
 
 def check(subject: Subject) -> None:
@@ -171,34 +160,29 @@ def _scheduler(subject: Subject) -> None:
 
 
 def _container(subject: Subject) -> None:
-    node = subject.spec.entries.get("containerName")
-    if node is None:
-        return
-    subject.report.explain(node)
-    if subject.kind in {"NetworkChaos", "HTTPChaos"}:
-        message = f"{subject.kind} affects the whole pod; it takes no container name"
-        subject.report.add(CONTAINER, node, message, key=True, remedy="remove the field")
-        return
-    has_names = "containerNames" in subject.spec.entries
-    if not has_names:
-        subject.report.excuse(subject.spec, "containerNames")
-    edits = () if has_names or not isinstance(node.value, str) else (*renamed(node, "containerNames"), *wrapped(node))
-    message = "2.x drops this field and targets the first container"
-    name = node.value if isinstance(node.value, str) else "NAME"
-    subject.report.add(CONTAINER, node, message, key=True, remedy=f"write containerNames: [{name}]", edits=edits)
+    report, spec = subject.report, subject.spec
+    for _, node in _old_fields(subject, "containerName"):
+        if subject.kind in {"NetworkChaos", "HTTPChaos"}:
+            message = f"{subject.kind} affects the whole pod; it takes no container name"
+            report.add(CONTAINER, node, message, key=True, remedy="remove the field")
+            return
+        has_names, is_text = "containerNames" in spec.entries, isinstance(node.value, str)
+        if not has_names:
+            report.excuse(spec, "containerNames")
+        edits = (*renamed(node, "containerNames"), *wrapped(node)) if is_text and not has_names else ()
+        message = "2.x drops this field and targets the first container"
+        remedy = f"write containerNames: [{node.value if is_text else 'NAME'}]"
+        report.add(CONTAINER, node, message, key=True, remedy=remedy, edits=edits)
 
 
 def _dns(subject: Subject) -> None:
-    node = subject.spec.entries.get("scope")
-    if node is None:
-        return
-    subject.report.explain(node)
-    redundant = node.value == "all" and "patterns" not in subject.spec.entries and not subject.shared
-    remedy = (
-        "remove it: without patterns every name is affected" if redundant else "list the intended names in patterns"
-    )
-    edits = removed(subject.report, subject.spec, node) if redundant else ()
-    subject.report.add(SCOPE, node, "2.x drops this field and affects every name", key=True, remedy=remedy, edits=edits)
+    for _, node in _old_fields(subject, "scope"):
+        message, remedy = "2.x drops this field and affects every name", "list the intended names in patterns"
+        edits: Edits = ()
+        if node.value == "all" and "patterns" not in subject.spec.entries and not subject.shared:
+            remedy = "remove it: without patterns every name is affected"
+            edits = removed(subject.report, subject.spec, node)
+        subject.report.add(SCOPE, node, message, key=True, remedy=remedy, edits=edits)
 
 
 def _http(subject: Subject) -> None:
@@ -244,8 +228,7 @@ def _io(subject: Subject) -> None:
 
 
 def _stress(subject: Subject) -> None:
-    node = subject.spec.get("stressors", "vm")
-    if node is not None:
+    if (node := subject.spec.get("stressors", "vm")) is not None:
         subject.report.explain(node)
         message = "2.x drops this field; it is named memory"
         subject.report.add(RENAMED, node, message, key=True, remedy="write memory", edits=renamed(node, "memory"))
@@ -276,14 +259,14 @@ def to_schedule(report: Report, root: Node, kind: str) -> Edits:
     step = spec.column - spec.key[1]
     first, last = spec.line, spec.last_line
     is_indented = step >= 1 and first > spec.key[0]
-    if not (convertible and is_indented and last < len(report.lines) and is_alone(report, scheduler)):
+    if not (convertible and is_indented and last < len(report.lines) and text_edits.is_alone(report, scheduler)):
         return ()
     removed_lines = range(scheduler.key[0], scheduler.last_line + 1)
     if any("\t" in report.lines[line][: spec.column] for line in range(first, last + 1)):
         return ()
     indent, extra_indent = " " * spec.column, " " * step
     text = report.lines[cron.line][cron.column : cron.end[1]]
-    comments = comments_of(report, scheduler, removed_lines.start, removed_lines.stop - 1)
+    comments = text_edits.comments_of(report, scheduler, removed_lines.start, removed_lines.stop - 1)
     head = [f"{indent}{comment}" for comment in comments]
     head += [f"{indent}schedule: {text}", f"{indent}type: {kind}", f"{indent}concurrencyPolicy: Forbid"]
     head += [f"{indent}{BLOCKS[kind]}:"]

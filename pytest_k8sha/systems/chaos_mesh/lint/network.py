@@ -134,7 +134,6 @@ _DIGITS = re.compile(r"[\d.:/]+\Z")
 
 
 def check(subject: Subject) -> None:
-    """Applies the rules for NetworkChaos."""
     _action(subject)
     _targets(subject)
     _blocks(subject.report, subject.spec)
@@ -158,9 +157,8 @@ def _action(subject: Subject) -> None:
         return
     for name in present:
         if name not in allowed:
-            report.add(
-                STRAY, spec.get(name), f"it does not belong to action {action}, and may be applied or ignored", key=True
-            )
+            message = f"it does not belong to action {action}, and may be applied or ignored"
+            report.add(STRAY, spec.get(name), message, key=True)
 
 
 def _targets(subject: Subject) -> None:
@@ -187,8 +185,7 @@ def _targets(subject: Subject) -> None:
 
 
 def _blocks(report: Report, spec: Node) -> None:
-    delay = spec.get("delay")
-    if delay is not None:
+    if delay := spec.get("delay"):
         latency = timing.single(report, delay.get("latency"))
         jitter = timing.single(report, delay.get("jitter"))
         if latency == 0 and not jitter:

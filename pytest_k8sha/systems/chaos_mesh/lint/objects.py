@@ -125,21 +125,18 @@ def check(report: Report, root: Node, bundle: Bundle, *, shared: bool) -> tuple[
     canonical_kind = _kind(report, root, kind, bundle)
     if canonical_kind is None:
         return None
-    if root.entries.get("status") is not None:
-        report.add(STATUS, root.entries["status"], "it is dropped", key=True)
+    if status := root.entries.get("status"):
+        report.add(STATUS, status, "it is dropped", key=True)
     for field, node in root.entries.items():
         if field not in {"apiVersion", "kind", "metadata", "spec", "status"}:
             message = "unknown top-level field; the fields of the experiment belong under spec"
             report.add(structure.UNKNOWN, node, message, key=True)
     if canonical_kind in bundle.unchecked:
         report.add(UNCHECKED, root.get("kind"), f"{canonical_kind} is known, but its fields are not checked")
-        return canonical_kind, namespace, name
-    spec = root.get("spec")
-    if spec is None:
-        report.add(structure.MISSING, root, "'spec' is missing")
+    elif spec := root.get("spec"):
+        _spec(Subject(canonical_kind, spec, root, report, bundle, namespace=namespace, shared=shared), structured=False)
     else:
-        subject = Subject(canonical_kind, spec, root, report, bundle, namespace=namespace, shared=shared)
-        _spec(subject, structured=False)
+        report.add(structure.MISSING, root, "'spec' is missing")
     return canonical_kind, namespace, name
 
 
@@ -154,9 +151,8 @@ def _kind(report: Report, root: Node, kind: str, bundle: Bundle) -> str | None:
         return name
     near = nearest(kind, bundle.names)
     hint = f"; did you mean {near!r}?" if near else ""
-    report.add(
-        KIND, node, f"{short(kind)!r} is not a kind in {GROUP}{hint}", remedy=f"kinds: {', '.join(bundle.names)}"
-    )
+    remedy = f"kinds: {', '.join(bundle.names)}"
+    report.add(KIND, node, f"{short(kind)!r} is not a kind in {GROUP}{hint}", remedy=remedy)
     return None
 
 
@@ -186,13 +182,11 @@ def _metadata(report: Report, root: Node) -> tuple[str, str]:
         node = root.get("metadata", "annotations", key)
         if node is not None and node.raw == "true":
             report.add(ANNOTATION, node, "the experiment would not begin", key=True)
-    namespace = root.text("metadata", "namespace") or ""
-    return (str(name.value) if name is not None else "", namespace)
+    return str(name.value) if name is not None else "", root.text("metadata", "namespace") or ""
 
 
 def _spec(subject: Subject, *, structured: bool) -> None:
     """Lints a spec and the specs embedded in it. ``structured`` means that its parent's schema check covered it."""
-    shape = subject.bundle.kinds[subject.kind]
     inner_subjects = _embedded(subject)
     for inner in inner_subjects:
         legacy.check(inner)
@@ -201,23 +195,18 @@ def _spec(subject: Subject, *, structured: bool) -> None:
     for rule in RULES.get(subject.kind, ()):
         rule(subject)
     if not structured:
-        _structure(subject, shape, inner_subjects)
+        # Mark the fields that rules of embedded specs explain before checking the schema of the parent.
+        for inner in inner_subjects:
+            if inner.kind == "NetworkChaos" and inner.action == "rate" and (action := inner.spec.get("action")):
+                subject.report.explain(action)
+        structure.check(subject.report, subject.spec, subject.bundle.kinds[subject.kind])
     for inner in inner_subjects:
         _spec(inner, structured=True)
-
-
-def _structure(subject: Subject, shape: Any, inner_subjects: list[Subject]) -> None:
-    # Mark the fields that rules of embedded specs explain before checking the schema of the parent.
-    for inner in inner_subjects:
-        if inner.kind == "NetworkChaos" and inner.action == "rate" and (action := inner.spec.get("action")) is not None:
-            subject.report.explain(action)
-    structure.check(subject.report, subject.spec, shape)
 
 
 def _embedded(subject: Subject) -> list[Subject]:
     """Lints a Schedule or Workflow, and returns the specs embedded in it."""
     report, bundle = subject.report, subject.bundle
-
     inner_specs: list[tuple[str, Node]] = []
     if subject.kind == "Schedule":
         experiment = orchestration.schedule(subject, hosted=subject.host == "Workflow")

@@ -166,8 +166,9 @@ def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | No
     if spec.get("concurrencyPolicy") is None:
         report.add(POLICY, spec, "concurrencyPolicy is not set, and defaults to Forbid", key=True)
     kind = spec.text("type")
-    if not hosted:
-        _length(subject, kind)
+    name, max_length = subject.root.get("metadata", "name"), 51 if kind == "Workflow" else 57
+    if not hosted and name is not None and isinstance(name.value, str) and len(name.value) > max_length:
+        report.add(LONG_NAME, name, f"{len(name.value)} characters; at most {max_length}")
     choices = {**BLOCKS} if hosted else {**BLOCKS, "Workflow": "workflow"}
     block = _block(subject, spec, kind, spec.get("type"), choices)
     if kind is None or block is None:
@@ -176,18 +177,10 @@ def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | No
     once = kind == "PodChaos" and block.text("action") in ONE_SHOT
     if parsed is not None and length is not None and length >= parsed.interval and not once:
         policy = spec.text("concurrencyPolicy") or "Forbid"
-        message = (
-            f"{block.text('duration')} is not shorter than the interval of {expression.raw if expression else ''!r}"
-        )
+        interval = expression.raw if expression else ""
+        message = f"{block.text('duration')} is not shorter than the interval of {interval!r}"
         report.add(OVERLAP, block.get("duration"), f"{message}; concurrencyPolicy is {policy}")
     return kind, block
-
-
-def _length(subject: Subject, kind: str | None) -> None:
-    name = subject.root.get("metadata", "name")
-    max_length = 51 if kind == "Workflow" else 57
-    if name is not None and isinstance(name.value, str) and len(name.value) > max_length:
-        subject.report.add(LONG_NAME, name, f"{len(name.value)} characters; at most {max_length}")
 
 
 def _block(
@@ -224,18 +217,15 @@ def workflow(subject: Subject) -> list[tuple[str, Node]]:
             if name.value in names:
                 report.add(TWICE, name, f"{short(name.value)!r} is given twice")
             elif not units.is_subdomain(name.value):
-                report.add(
-                    ENTRY, name, f"{short(name.value)!r} cannot be a name: lowercase letters, digits, '-' and '.'"
-                )
+                message = f"{short(name.value)!r} cannot be a name: lowercase letters, digits, '-' and '.'"
+                report.add(ENTRY, name, message)
             names.setdefault(name.value, template)
     references = {name: _references(template) for name, template in names.items()}
     entry = spec.get("entry")
     for node in [*([entry] if entry is not None else []), *(n for nodes in references.values() for n in nodes)]:
         if isinstance(node.value, str) and node.value not in names:
-            near = nearest(node.value, names)
-            report.add(
-                ENTRY, node, f"no template is named {short(node.value)!r}{f'; there is {near!r}' if near else ''}"
-            )
+            hint = f"; there is {near!r}" if (near := nearest(node.value, names)) else ""
+            report.add(ENTRY, node, f"no template is named {short(node.value)!r}{hint}")
     inner_specs = [inner for template in templates for inner in _template(subject, template)]
     if entry is not None and isinstance(entry.value, str) and entry.value in names:
         _reach(subject, entry.value, names, references)
@@ -284,12 +274,10 @@ def _to_deadline(subject: Subject, template: Node, block: Node, duration: Node) 
         return ()
     if not removals or template.flow or "deadline" in template.entries or not isinstance(duration.value, str):
         return ()
-    lines = subject.report.lines
-    text = lines[duration.line][duration.column : duration.end[1]]
-    indent = " " * type_node.key[1]
-    after = (type_node.line + 1, 0)
+    lines, after = subject.report.lines, (type_node.line + 1, 0)
     if type_node.line + 1 >= len(lines) or duration.line != duration.end[0]:
         return ()
+    indent, text = " " * type_node.key[1], lines[duration.line][duration.column : duration.end[1]]
     return (Edit(after, after, f"{indent}deadline: {text}{subject.report.newline}"), *removals)
 
 
@@ -314,7 +302,6 @@ def _reach(subject: Subject, entry: str, names: dict[str, Node], references: dic
 
 
 def status_check(subject: Subject) -> None:
-    """Applies the rules for StatusCheck."""
     report, spec = subject.report, subject.spec
     if spec.get("http") is None:
         report.add(NO_HTTP, spec.get("type") or spec, "the block 'http' is missing")

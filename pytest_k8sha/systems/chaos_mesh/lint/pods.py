@@ -100,23 +100,13 @@ CALLCHAIN = Rule(
 )
 
 CLOCKS = frozenset(
-    [
-        "CLOCK_REALTIME",
-        "CLOCK_MONOTONIC",
-        "CLOCK_PROCESS_CPUTIME_ID",
-        "CLOCK_THREAD_CPUTIME_ID",
-        "CLOCK_MONOTONIC_RAW",
-        "CLOCK_REALTIME_COARSE",
-        "CLOCK_MONOTONIC_COARSE",
-        "CLOCK_BOOTTIME",
-        "CLOCK_REALTIME_ALARM",
-        "CLOCK_BOOTTIME_ALARM",
-    ]
+    """CLOCK_REALTIME CLOCK_MONOTONIC CLOCK_PROCESS_CPUTIME_ID CLOCK_THREAD_CPUTIME_ID CLOCK_MONOTONIC_RAW
+    CLOCK_REALTIME_COARSE CLOCK_MONOTONIC_COARSE CLOCK_BOOTTIME CLOCK_REALTIME_ALARM
+    CLOCK_BOOTTIME_ALARM""".split()  # noqa: SIM905
 )
 
 
 def pod(subject: Subject) -> None:
-    """Applies the rules for PodChaos."""
     report, spec, action = subject.report, subject.spec, subject.action
     names = spec.entries.get("containerNames")
     missing = (names is None or not names.value) and (id(spec), "containerNames") not in report.excused
@@ -130,15 +120,11 @@ def pod(subject: Subject) -> None:
 
 
 def stress(subject: Subject) -> None:
-    """Applies the rules for StressChaos."""
     report, spec = subject.report, subject.spec
     stressors, raw = spec.get("stressors"), spec.get("stressngStressors")
     stressor_names = [name for name in ("cpu", "memory", "vm") if spec.get("stressors", name)]
-    if (
-        not stressor_names
-        and (raw is None or raw.value == "")
-        and (stressors is None or isinstance(stressors.value, dict))
-    ):
+    has_none = not stressor_names and (raw is None or raw.value == "")
+    if has_none and (stressors is None or isinstance(stressors.value, dict)):
         report.add(NO_STRESSOR, stressors or spec, "there is no stressor", key=True)
     if stressor_names and raw is not None and raw.value:
         report.add(TWO_STRESSORS, stressors, "stressngStressors is used instead", key=True)
@@ -163,7 +149,6 @@ def stress(subject: Subject) -> None:
 
 
 def time(subject: Subject) -> None:
-    """Applies the rules for TimeChaos."""
     report, spec = subject.report, subject.spec
     if timing.parsed(report, spec.get("timeOffset"), OFFSET) == 0:
         report.add(NO_OFFSET, spec.get("timeOffset"), "an offset of zero changes no clock")
@@ -173,7 +158,6 @@ def time(subject: Subject) -> None:
 
 
 def kernel(subject: Subject) -> None:
-    """Applies the rules for KernelChaos."""
     report, request = subject.report, subject.spec.get("failKernRequest")
     if request is None or not isinstance(request.value, dict):
         return

@@ -54,5 +54,4 @@ class Subject:
 
     @property
     def action(self) -> str:
-        """The action, or an empty string."""
         return self.spec.text("action") or ""

@@ -18,8 +18,7 @@ GROUP = "chaos-mesh.org"
 @functools.cache
 def bundled() -> Bundle:
     """Returns the schemas that ship with the package."""
-    data = yaml_io.load(Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8"))
-    return read_bundle(data, GROUP)
+    return read_bundle(yaml_io.load(Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8")), GROUP)
 
 
 def from_folder(folder: Path) -> Bundle:

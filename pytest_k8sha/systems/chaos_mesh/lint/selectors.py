@@ -144,38 +144,23 @@ FINISHED = Rule(
 PHASES = {"Pending", "Running", "Succeeded", "Failed", "Unknown"}
 OPERATORS = {"In", "NotIn", "Exists", "DoesNotExist"}
 FIELDS = frozenset(
-    [
-        "metadata.name",
-        "metadata.namespace",
-        "spec.nodeName",
-        "spec.restartPolicy",
-        "spec.schedulerName",
-        "spec.serviceAccountName",
-        "spec.hostNetwork",
-        "status.phase",
-        "status.podIP",
-        "status.podIPs",
-        "status.nominatedNodeName",
-    ]
+    """metadata.name metadata.namespace spec.nodeName spec.restartPolicy spec.schedulerName spec.serviceAccountName
+    spec.hostNetwork status.phase status.podIP status.podIPs status.nominatedNodeName""".split()  # noqa: SIM905
 )
 
 
 def check(subject: Subject) -> None:
     """Checks the selector, mode and value of an experiment, and those of the ``target`` of a NetworkChaos."""
     _mode(subject.report, subject.spec)
-    selector = subject.spec.get("selector")
-    if selector is not None and isinstance(selector.value, dict):
+    if (selector := subject.spec.get("selector")) and isinstance(selector.value, dict):
         _selector(subject, selector, subject.spec, hits=True)
-    target = subject.spec.get("target")
-    if subject.kind == "NetworkChaos" and target is not None:
+    if subject.kind == "NetworkChaos" and (target := subject.spec.get("target")):
         _mode(subject.report, target)
-        chosen = target.get("selector")
-        if chosen is not None and isinstance(chosen.value, dict):
+        if (chosen := target.get("selector")) and isinstance(chosen.value, dict):
             # A partition drops packets at both ends; other actions modify the target only for traffic from it.
-            is_partition = subject.spec.text("action") == "partition"
-            _selector(subject, chosen, target, hits=is_partition or subject.spec.text("direction") in {"from", "both"})
-    containers = subject.spec.get("containerNames")
-    if containers is not None and subject.kind == "KernelChaos":
+            hits = subject.action == "partition" or subject.spec.text("direction") in {"from", "both"}
+            _selector(subject, chosen, target, hits=hits)
+    if subject.kind == "KernelChaos" and (containers := subject.spec.get("containerNames")):
         subject.report.add(NO_CONTAINERS, containers, "KernelChaos does not use it", key=True)
 
 
@@ -216,8 +201,7 @@ def _selector(subject: Subject, selector: Node, holder: Node, *, hits: bool) -> 
         phases = selector.get("podPhaseSelectors")
         if hits and subject.action != "pod-kill" and (phases is None or not phases.value):
             report.add(FINISHED, selector, "completed pods of Jobs are also selected", key=True)
-    nodes, node_selectors = selector.get("nodes"), selector.get("nodeSelectors")
-    if nodes is not None and node_selectors is not None:
+    if selector.get("nodes") and (node_selectors := selector.get("nodeSelectors")):
         report.add(UNION, node_selectors, "is added to nodes", key=True)
     for node in selector.members_at("nodes"):
         if isinstance(node.value, str) and not units.is_subdomain(node.value):
@@ -266,8 +250,7 @@ def _pods(report: Report, pods: Node, filters: list[str], *, hits: bool) -> None
 
 
 def _fields(report: Report, selector: Node, allowed_phases: set[str]) -> None:
-    fields = selector.get("fieldSelectors")
-    if fields is None:
+    if (fields := selector.get("fieldSelectors")) is None:
         return
     for name, node in fields.entries.items():
         if name not in FIELDS:

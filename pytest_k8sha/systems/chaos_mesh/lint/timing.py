@@ -82,7 +82,6 @@ EMPTY = Rule(
 
 
 def check(subject: Subject) -> None:
-    """Checks the duration of an experiment."""
     report, spec = subject.report, subject.spec
     node = spec.get("duration")
     if subject.host == "Workflow":
@@ -96,19 +95,14 @@ def check(subject: Subject) -> None:
             if subject.host == "Schedule":
                 message = "each run lasts until it is deleted, and with Forbid there is no second one"
             report.add(ABSENT, spec, message, key=True)
-        return
-    if once:
+    elif once:
         report.add(UNUSED, node, f"{subject.action} happens once", key=True)
-        return
-    if node.value == "":
+    elif node.value == "":
         report.add(EMPTY, node, "an empty duration counts as none: the experiment never expires")
-        return
-    if isinstance(node.value, str):
-        rule = FOREVER if subject.kind == "TimeChaos" else DURATION
-        length = parsed(report, node, rule)
-        if length is not None and length <= 0:
+    elif (length := parsed(report, node, FOREVER if subject.kind == "TimeChaos" else DURATION)) is not None:
+        if length <= 0:
             report.add(NOT_POSITIVE, node, f"{node.value!r} expires immediately")
-        elif length is not None and length > units.DAY:
+        elif length > units.DAY:
             report.add(LONG, node, f"{node.value!r} is longer than a day")
 
 
@@ -131,10 +125,8 @@ def parsed(report: Report, node: Node | None, rule: Rule = DURATION) -> int | No
 
 def single(report: Report, node: Node | None) -> int | None:
     """Returns a duration in nanoseconds. Reports one that is invalid or has more than one unit."""
-    if node is None or not isinstance(node.value, str):
-        return None
     length = parsed(report, node)
-    if length is not None and not units.one_unit(node.value):
+    if node is not None and length is not None and not units.one_unit(node.value):
         edits = replaced(node, f'"{units.in_one_unit(length)}"') if length >= 0 else ()
         report.add(ONE_UNIT, node, f"{node.value!r} must be exactly one number and one unit", edits=edits)
     return length
