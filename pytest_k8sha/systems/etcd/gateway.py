@@ -27,13 +27,11 @@ class Gateway:
 
     @classmethod
     def all_of(cls, access: EtcdAccess) -> list[Gateway]:
-        """Returns a gateway for each etcd member of a cluster."""
         etcd = Etcd(access, Impact.OBSERVE)
         return [cls(etcd, member) for member in range(len(etcd))]
 
     @property
     def revision(self) -> int:
-        """The latest revision."""
         return int(self.status()["header"]["revision"])
 
     def status(self) -> dict[str, Any]:

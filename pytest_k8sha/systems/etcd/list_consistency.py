@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import K8shaError
 
@@ -32,20 +32,15 @@ def compared(servers: Sequence[Client]) -> tuple[int, list[str], list[str]]:
                 for version in ("", "0"):
                     query = {"resourceVersion": version} if version else None
                     items = server.request("GET", path, query=query)["items"]
-                    versions = {_name(item): str(item["metadata"]["resourceVersion"]) for item in items}
+                    metadata = [item["metadata"] for item in items]
+                    versions = {f"{m.get('namespace', '')}/{m['name']}": str(m["resourceVersion"]) for m in metadata}
                     if reference is None:
                         reference, count = versions, count + len(versions)
                     elif versions != reference:
                         diffs = sorted({*versions.items()} ^ {*reference.items()})
                         source = "the watch cache (resourceVersion=0)" if version else "etcd"
-                        differences.append(
-                            f"{kind} from {source} of {server.server}: {len(diffs)} differ, such as {diffs[0][0]}"
-                        )
+                        difference = f"{len(diffs)} differ, such as {diffs[0][0]}"
+                        differences.append(f"{kind} from {source} of {server.server}: {difference}")
             except K8shaError as error:
                 silent[server.server] = f"{server.server} returned no list: {error}"
     return count, differences, list(silent.values())
-
-
-def _name(item: dict[str, Any]) -> str:
-    meta = item["metadata"]
-    return f"{meta.get('namespace', '')}/{meta['name']}"

@@ -58,19 +58,14 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
             if reply.status.leader == "0":
                 problems.append("it has no leader")
             elif len(leaders) > 1:
-                problems.append(
-                    f"it follows {reply.status.leader}, and others {', '.join(sorted(leaders - {reply.status.leader}))}"
-                )
+                other_leaders = ", ".join(sorted(leaders - {reply.status.leader}))
+                problems.append(f"it follows {reply.status.leader}, and others {other_leaders}")
             if len(lists) > 1:
                 problems.append(f"its member list differs: {', '.join(m.name or m.id for m in reply.members)}")
-        yield Finding.that(
-            not problems,
-            ObjectRef.for_name(str(reply)),
-            "; ".join(problems) or _describe(reply),
-            rule=rule,
-            remedy="read the log of that etcd; compare `etcdctl endpoint status --cluster` with `etcdctl member list`",
-            code="member-unreachable" if reply.problem else "member-unhealthy",
-        )
+        subject, summary = ObjectRef.for_name(str(reply)), "; ".join(problems) or _describe(reply)
+        remedy = "read the log of that etcd; compare `etcdctl endpoint status --cluster` with `etcdctl member list`"
+        code = "member-unreachable" if reply.problem else "member-unhealthy"
+        yield Finding.that(not problems, subject, summary, rule=rule, remedy=remedy, code=code)
     answering = {reply.status.member for reply in looks if reply.status}
     for member in members.values():
         if member.id not in answering and all(reply.status for reply in looks):
@@ -89,9 +84,7 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
 def _describe(reply: Look) -> str:
     status = reply.status
     assert status is not None  # noqa: S101 - a member without a status has a problem
-    role = "learner" if status.learner else "follower"
-    if status.leader == status.member:
-        role = "leader"
+    role = "leader" if status.leader == status.member else "learner" if status.learner else "follower"
     return f"{status.version}, {role} in term {status.term}, index {status.index}"
 
 
@@ -125,10 +118,8 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
     severity="critical",
     why="An etcd without space rejects every write: no pod is replaced and no Lease renewed until an operator "
     "frees space.",
-    remedy=(
-        "Take a snapshot, compact, defragment one member at a time, and disarm the alarm; then find the objects that "
-        "filled the store."
-    ),
+    remedy="Take a snapshot, compact, defragment one member at a time, and disarm the alarm; then find the objects "
+    "that filled the store.",
     controls=control_sets.CAPACITY,
     causes=[Cause("etcd-out-of-space", "broken", "etcd of {object} has an alarm or is nearly full", object="cluster")],
 )

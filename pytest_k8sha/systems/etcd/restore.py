@@ -102,9 +102,8 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
     foreign = plan.foreign and planned is not None and cluster.capabilities.uid not in uids
     nodes = cluster.resource("v1", "Node").list() if foreign else []
     # List the API servers before the disaster, to notice any that does not come back.
-    servers = [
-        cluster.client.at(e.url, server_name=control_plane.SERVER_NAME) for e in control_plane.endpoints(cluster)
-    ]
+    endpoints = control_plane.endpoints(cluster)
+    servers = [cluster.client.at(endpoint.url, server_name=control_plane.SERVER_NAME) for endpoint in endpoints]
     # Use one API server directly: behind a load balancer with no server up, each attempt leaves a half-open socket.
     store = ConfigMapStore(servers[0], namespace)
     ledger = Ledger.open(folder / f"{nonce('ledger')}.jsonl")
@@ -133,9 +132,8 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
             loss = ledger.compare(store.read(), inject=inject)
         except K8shaError as error:
             loss = error
-        drill = Drill(
-            restored_from, source, revision, content.digest(restored_from.content), members, inject, loss, rto
-        )
+        digest = content.digest(restored_from.content)
+        drill = Drill(restored_from, source, revision, digest, members, inject, loss, rto)
         drill.foreign, drill.local_nodes = foreign, {node["metadata"]["name"] for node in nodes}
         if foreign:
             _replace_nodes(cluster, drill, nodes)
@@ -225,7 +223,11 @@ def _lose(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fault:
         if len(timed) == len(moments):
             # A large store dies slowly, and answers no request meanwhile.
             fault.start, fault.end = min(before for before, _ in timed), max(after for _, after in timed)
-        _prove_gone(gateways)
+        for gateway in gateways:  # the fault took effect only if no member responds
+            with suppress(MemberGone):
+                gateway.status()
+                problem = f"etcd {gateway.name} was killed and still answers: there was no disaster to recover from"
+                raise Inconclusive(problem)
     except BaseException:
         cluster.faults.heal()
         raise
@@ -248,9 +250,8 @@ def restore_members(
         with ThreadPoolExecutor(len(gateways)) as pool:
             list(pool.map(restore_member, data))
             with storage.replace(data):
-                members = list(
-                    pool.map(lambda gateway: _member(gateway, source, revision, source.revision + plan.bump), gateways)
-                )
+                restored = source.revision + plan.bump
+                members = list(pool.map(lambda gateway: _member(gateway, source, revision, restored), gateways))
     except BaseException:
         cluster.faults.heal()
         raise
@@ -261,22 +262,12 @@ def restore_members(
     return members
 
 
-def _prove_gone(gateways: list[Gateway]) -> None:
-    """Confirms that the fault took effect: no member responds."""
-    for gateway in gateways:
-        with suppress(MemberGone):
-            gateway.status()
-            problem = f"etcd {gateway.name} was killed and still answers: there was no disaster to recover from"
-            raise Inconclusive(problem)
-
-
 def _member(gateway: Gateway, source: ExaminedSnapshot, revision: int, restored: int) -> MemberAfter:
     """Reads one member at the revision ``restored``. Later revisions may lack keys whose lease has expired, such as
     that of a stopped API server, which normally renews it every 10 s. So members need not start within seconds of each
     other."""
-    eventually(
-        lambda: "leader" in gateway.status(), what=f"etcd {gateway.name} serves", timeout=_STEP_TIMEOUT, interval=0.05
-    )
+    goal = f"etcd {gateway.name} serves"
+    eventually(lambda: "leader" in gateway.status(), what=goal, timeout=_STEP_TIMEOUT, interval=0.05)
     restored_content = gateway.content(min(restored, gateway.revision))
     return MemberAfter(
         gateway.name,

@@ -123,9 +123,7 @@ def equal(judge: Judge, drill: Drill) -> None:
     """Checks that every member's data match the snapshot, and that the snapshot matches its source."""
     judge = about(judge, None)
     if drill.source is not None:
-        summary = (
-            str(drill.source) if drill.source else f"every key matches the source at revision {drill.taken.revision}"
-        )
+        summary = str(drill.source or f"every key matches the source at revision {drill.taken.revision}")
         code = "snapshot-differs-from-source"
         judge.that(not drill.source, "the snapshot", seen=summary, remedy=ANEW, name="snapshot", code=code)
     for member in drill.members:
@@ -152,25 +150,14 @@ def ahead(judge: Judge, drill: Drill) -> None:
     judge = about(judge, None)
     remedy = "restore with `--bump-revision 1000000000 --mark-compacted`"
     for member in drill.members:
-        judge.that(
-            member.revision > drill.revision,
-            f"{member.name}: revision",
-            seen=f"{member.revision} after the restore, {drill.revision} before the disaster",
-            remedy=remedy,
-            name=member.name,
-            code="revision-not-bumped",
-        )
+        name, watch, is_bumped = member.name, member.watch, member.revision > drill.revision
+        summary = f"{member.revision} after the restore, {drill.revision} before the disaster"
+        judge.that(is_bumped, f"{name}: revision", seen=summary, remedy=remedy, name=name, code="revision-not-bumped")
         silent = "no event and no error: an informer would stay at the old state and never know"
-        compaction = f"it was ended by the compaction at {member.watch.compacted}"
-        behind = f"{member.watch.events} events as if nothing had happened" if member.watch.events else silent
-        judge.that(
-            member.watch.compacted > 0,
-            f"{member.name}: a watch from revision {drill.revision + 1}",
-            seen=compaction if member.watch.compacted else behind,
-            remedy=remedy,
-            name=member.name,
-            code="revision-not-compacted",
-        )
+        behind = f"{watch.events} events as if nothing had happened" if watch.events else silent
+        summary = f"it was ended by the compaction at {watch.compacted}" if watch.compacted else behind
+        subject = f"{name}: a watch from revision {drill.revision + 1}"
+        judge.that(watch.compacted > 0, subject, seen=summary, remedy=remedy, name=name, code="revision-not-compacted")
 
 
 @_drill_check(

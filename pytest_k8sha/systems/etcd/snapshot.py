@@ -64,10 +64,7 @@ def integrity(path: Path) -> Integrity:
             head = file.read(4096)
             file.seek(0)
             total, left = sha256(), size - TRAILER
-            while left > 0:
-                block = file.read(min(_BLOCK, left))
-                if not block:
-                    break
+            while left > 0 and (block := file.read(min(_BLOCK, left))):
                 total.update(block)
                 left -= len(block)
             trailer = file.read(TRAILER)

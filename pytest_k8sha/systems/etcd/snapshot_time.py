@@ -39,9 +39,7 @@ def moment(content: Mapping[bytes, KeyValue]) -> Interval:
     Uses only the control plane's Leases: a node or operator whose clock is ahead would make an old snapshot look
     recent.
     """
-    renewed = [
-        seconds for key, key_value in content.items() if _OWN.fullmatch(key) and (seconds := _renewed(key_value.value))
-    ]
+    renewed = [seconds for key, entry in content.items() if _OWN.fullmatch(key) and (seconds := _renewed(entry.value))]
     if not renewed:
         raise Inconclusive("no Lease of a control plane can be read in the snapshot, so its age is unknown")
     newest = max(renewed)

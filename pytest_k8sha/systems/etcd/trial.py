@@ -76,8 +76,7 @@ def restore(tools: Tools, snapshot: Path, target: Path, *, membership: Sequence[
 
 def _fault(code: int, message: str) -> K8shaError:
     """Attributes a failure of the binary to the snapshot or to this machine, which may have killed it."""
-    is_local = code < 0 or any(phrase in message.lower() for phrase in _LOCAL_ERRORS)
-    if is_local:
+    if code < 0 or any(phrase in message.lower() for phrase in _LOCAL_ERRORS):
         return Untried(message, remedy="check the disk space, memory and permissions on this machine")
     return Unrestorable(message)
 

@@ -42,9 +42,8 @@ def _tenant(tenant: Object, _: Scope) -> Iterator[Finding]:
 @lint_rule(DATA_DIRECTORY, REPLICATION, MEMBERS, images=_SERVER.repositories)
 def _servers(container: Container) -> Iterator[Finding]:
     pod, at = container.pod, container.location / ("args" if "args" in container.spec else "command")
-    line = " ".join(
-        [*(argument for argument, _ in container.command_line), container.constants.get("MINIO_VOLUMES", "")]
-    )
+    arguments = [argument for argument, _ in container.command_line]
+    line = " ".join([*arguments, container.constants.get("MINIO_VOLUMES", "")])
     if "server" not in " ".join(container.argv).split() or container.may_import("MINIO_VOLUMES") or not pod.replicas:
         return
     variables = [name for name in container.env if name != "MINIO_VOLUMES" or name not in container.constants]
@@ -53,9 +52,8 @@ def _servers(container: Container) -> Iterator[Finding]:
         message = f"it has only local drives, so its {pod.replicas} pods are separate servers that do not share objects"
         remedy = f"in a new StatefulSet, name all servers: http://NAME-{{0...{pod.replicas - 1}}}.SERVICE/data"
         yield REPLICATION.failed("no-replication", at, message, remedy)
-    addresses = (
-        re.findall(_SERVERS.format(name=re.escape(pod.name)), line) if pod.owner["kind"] == "StatefulSet" else []
-    )
+    pattern = _SERVERS.format(name=re.escape(pod.name))
+    addresses = re.findall(pattern, line) if pod.owner["kind"] == "StatefulSet" else []
     if not addresses:
         return
     ranges = [(int(low or single), int(high or single)) for low, _, high, single, *_ in addresses]
@@ -67,9 +65,8 @@ def _servers(container: Container) -> Iterator[Finding]:
         yield MEMBERS.failed("server-count", at, message, remedy)
     _, dots, _, _, service_name, namespace, path = addresses[0]
     if dots == ".." and not container.scripts[0].shell:
-        yield MEMBERS.failed(
-            "two-dots", at, "MinIO expands a range only with three dots", f"write {{{first}...{last}}}"
-        )
+        remedy = f"write {{{first}...{last}}}"
+        yield MEMBERS.failed("two-dots", at, "MinIO expands a range only with three dots", remedy)
     if namespace and namespace != pod.namespace != "default":
         message = f"its servers are in the namespace {pod.namespace}, but their addresses have {namespace}"
         yield MEMBERS.failed("other-namespace", at, message, f"write {pod.namespace} in the addresses", "warning")
@@ -83,9 +80,8 @@ def _quorum_probes(container: Container, service_name: str) -> Iterator[Finding]
     pod = container.pod
     service = pod.scope.by_name("", "Service", pod.namespace).get(service_name)
     for probe in ("startupProbe", "readinessProbe"):
-        if pod.replicas < 3 or not (value_at(container.spec, f"{probe}.httpGet.path") or "").startswith(
-            "/minio/health/cluster"
-        ):
+        path = value_at(container.spec, f"{probe}.httpGet.path") or ""
+        if pod.replicas < 3 or not path.startswith("/minio/health/cluster"):
             continue
         if value_at(pod.owner, "spec.podManagementPolicy") != "Parallel":
             cause = "with OrderedReady, the second pod starts only when the first is ready"

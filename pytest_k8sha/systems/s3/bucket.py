@@ -114,10 +114,8 @@ class Folder:
             mode = self._path.stat().st_mode & 0o777
         except OSError as error:
             raise Inconclusive(f"the folder {self._path} cannot be read ({error.strerror})") from error
-        reasons = dict.fromkeys(
-            ("encrypted", "versioned", "locked"), f"unknown for a folder (mode {mode:03o}); set it to false in the plan"
-        )
-        return Care(said=reasons)
+        reason = f"unknown for a folder (mode {mode:03o}); set it to false in the plan"
+        return Care(said=dict.fromkeys(("encrypted", "versioned", "locked"), reason))
 
 
 def s3_client(endpoint: str = "", region: str = "", *, attempts: int = 2) -> Any:
@@ -149,10 +147,8 @@ class S3:
         query: dict[str, Any] = {"Bucket": self._name, "Prefix": self._prefix}
         while True:
             answer = self._request("list_objects_v2", **query)
-            items += [
-                Item(content["Key"], int(content["Size"]), content["LastModified"].timestamp())
-                for content in answer.get("Contents", [])
-            ]
+            contents = answer.get("Contents", [])
+            items += [Item(entry["Key"], int(entry["Size"]), entry["LastModified"].timestamp()) for entry in contents]
             if not answer.get("IsTruncated"):
                 return items
             query["ContinuationToken"] = answer["NextContinuationToken"]

@@ -54,12 +54,8 @@ class StoredBackups:
         """
         before = self.items[:-1]
         windows = [before[start : start + MEDIAN_WINDOW] for start in range(max(1, len(before) - MEDIAN_WINDOW + 1))]
-        gapless_windows = [
-            window for window in windows if all(b.modified - a.modified <= self.longest for a, b in pairwise(window))
-        ]
-        return (
-            max(median(item.size for item in window) for window in gapless_windows or windows[-1:]) if before else None
-        )
+        gapless = [w for w in windows if all(b.modified - a.modified <= self.longest for a, b in pairwise(w))]
+        return max(median(item.size for item in window) for window in gapless or windows[-1:]) if before else None
 
     @property
     def longest(self) -> float:
@@ -120,19 +116,13 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         if not store.items:
             remedy = "check whether the backup job runs, and where it writes"
             judge.bad(plan.name, seen="it holds no backup", remedy=remedy, code="no-backup")
-            continue
-        if store.skew.off > plan.max_age:
-            judge.unsure(
-                plan.name,
-                f"the clocks are {store.skew.off:.0f} s apart, more than the objective: the age cannot be determined",
-            )
-            continue
-        newest = store.items[-1]
-        written = Interval.exactly(newest.modified)
-        subject = f"{plan.name}: age of {newest.key}"
-        check_age(
-            judge, subject, written, store.now, plan.max_age, "find out why the backup job stopped", name=plan.name
-        )
+        elif store.skew.off > plan.max_age:
+            problem = f"the clocks are {store.skew.off:.0f} s apart, more than the objective"
+            judge.unsure(plan.name, f"{problem}: the age cannot be determined")
+        else:
+            newest, remedy = store.items[-1], "find out why the backup job stopped"
+            subject, written = f"{plan.name}: age of {newest.key}", Interval.exactly(newest.modified)
+            check_age(judge, subject, written, store.now, plan.max_age, remedy, name=plan.name)
 
 
 @_check(
@@ -156,26 +146,17 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             judge.bad(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
         newest, plan = store.items[-1], store.plan
-        judge.that(
-            newest.size >= plan.min_size,
-            f"{plan.name}: size of {newest.key}",
-            seen=f"{newest.size} bytes, the minimum is {plan.min_size}",
-            remedy="a failed job often leaves an empty file: inspect it; if it is not a backup, set a pattern (file)",
-            name=plan.name,
-            code="backup-too-small",
-        )
+        subject, is_large = f"{plan.name}: size of {newest.key}", newest.size >= plan.min_size
+        sizes = f"{newest.size} bytes, the minimum is {plan.min_size}"
+        remedy = "a failed job often leaves an empty file: inspect it; if it is not a backup, set a pattern (file)"
+        judge.that(is_large, subject, seen=sizes, remedy=remedy, name=plan.name, code="backup-too-small")
         if store.usual is None:
             judge.skip(f"{plan.name}: trend", "there is one backup only")
             continue
-        before = min(MEDIAN_WINDOW, len(store.items) - 1)
-        judge.that(
-            newest.size >= store.usual * plan.shrink,
-            f"{plan.name}: trend",
-            seen=f"{newest.size} bytes, against a median of {store.usual:.0f} over {before} earlier backups",
-            remedy="find out what is missing; if the data was deleted on purpose, allow that in the plan (shrink)",
-            name=plan.name,
-            code="backup-shrank",
-        )
+        before, is_usual = min(MEDIAN_WINDOW, len(store.items) - 1), newest.size >= store.usual * plan.shrink
+        sizes = f"{newest.size} bytes, against a median of {store.usual:.0f} over {before} earlier backups"
+        remedy = "find out what is missing; if the data was deleted on purpose, allow that in the plan (shrink)"
+        judge.that(is_usual, f"{plan.name}: trend", seen=sizes, remedy=remedy, name=plan.name, code="backup-shrank")
 
 
 @_check(
@@ -200,26 +181,16 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             judge.bad(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
         plan, since = store.plan, store.now.lo - store.plan.retention
-        oldest = store.items[0]
-        reach = (store.now.hi - oldest.modified) / DAY
-        judge.that(
-            oldest.modified <= since + plan.max_age,
-            f"{plan.name}: reach",
-            seen=f"the oldest is {reach:.1f} days old, {plan.retention / DAY:g} days are required",
-            remedy="keep backups longer, or require a shorter history in the plan (retention)",
-            name=plan.name,
-            code="retention-too-short",
-        )
+        oldest = store.items[0].modified
+        reach, reaches = (store.now.hi - oldest) / DAY, oldest <= since + plan.max_age
+        days = f"the oldest is {reach:.1f} days old, {plan.retention / DAY:g} days are required"
+        remedy = "keep backups longer, or require a shorter history in the plan (retention)"
+        judge.that(reaches, f"{plan.name}: reach", seen=days, remedy=remedy, name=plan.name, code="retention-too-short")
         moments = [*((item.modified, item.key) for item in store.items), (store.now.hi, "now")]
         gap, after = max((end - start, name) for (start, _), (end, name) in pairwise(moments) if end >= since)
-        judge.that(
-            gap <= store.longest,
-            f"{plan.name}: gaps",
-            seen=f"the longest is {gap / DAY:.1f} days, before {after}",
-            remedy="find out why the backup job did not run then",
-            name=plan.name,
-            code="backup-gap",
-        )
+        subject, days = f"{plan.name}: gaps", f"the longest is {gap / DAY:.1f} days, before {after}"
+        remedy = "find out why the backup job did not run then"
+        judge.that(gap <= store.longest, subject, seen=days, remedy=remedy, name=plan.name, code="backup-gap")
 
 
 @_check(
@@ -262,15 +233,9 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
                 remedy = "lock new objects for as long as they are kept"
                 judge.bad(subject, seen=observation, remedy=remedy, name=plan.name, code="lock-too-short")
             else:
-                judge.that(
-                    have,
-                    subject,
-                    seen=detail,
-                    remedy="enable it for the bucket; check first that the backup program supports it and can use the "
-                    "key, because object lock cannot be turned off again",
-                    name=plan.name,
-                    code=f"bucket-not:{name}",
-                )
+                remedy = "enable it for the bucket; check first that the backup program supports it and can use the key"
+                remedy += ", because object lock cannot be turned off again"
+                judge.that(have, subject, seen=detail, remedy=remedy, name=plan.name, code=f"bucket-not:{name}")
         if plan.locked:
             newest = store.items[-1] if store.items else None
             object_lock.judge_locks(judge, plan, care, newest, store.newest_lock)

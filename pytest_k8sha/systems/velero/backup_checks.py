@@ -91,9 +91,8 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
         judge.unsure(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
     stored_objects = {key: expected.comparable(obj) for key, obj in stored.objects.items() if key in expected_objects}
     comparison = completeness.compare(expected_objects, stored_objects)
-    completeness.report(
-        judge, comparison, extra_allowed=True, remedy="include the object in the backup, or exclude it in the plan"
-    )
+    remedy = "include the object in the backup, or exclude it in the plan"
+    completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)
 
 
 @_check(
@@ -122,13 +121,10 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
     status, name = stored.status, stored.ref.name
     phase, errors = status.get("phase", ""), int(status.get("errors") or 0)
     why = redact_text(status.get("failureReason") or ", ".join(status.get("validationErrors") or []))
-    judge.that(
-        phase == "Completed" and not errors,
-        stored.ref,
-        seen=f"{phase or 'no phase'}, {errors} errors, {int(status.get('warnings') or 0)} warnings{why and f': {why}'}",
-        remedy=f"read `{commands.command('velero backup logs {}', stored.name)}`",
-        code="backup-not-completed",
-    )
+    summary = f"{phase or 'no phase'}, {errors} errors, {int(status.get('warnings') or 0)} warnings{why and f': {why}'}"
+    remedy = f"read `{commands.command('velero backup logs {}', stored.name)}`"
+    is_sound = phase == "Completed" and not errors
+    judge.that(is_sound, stored.ref, seen=summary, remedy=remedy, code="backup-not-completed")
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)
     judge.control(bool(locations), "there is a storage location")
     now = clock(judge, cluster, plan)
@@ -148,19 +144,11 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
     # A backup spans an interval. Its age counts from its start, and timestamps have one-second resolution.
     start, end = (stored.moment(key) for key in ("startTimestamp", "completionTimestamp"))
     backup_time = Interval(start, max(start, end) + 1)
-    check_age(
-        judge, f"{name}: age", backup_time, now, plan.max_age, "schedule backups more often", name=name, about=stored
-    )
-    expires = stored.moment("expiration")
-    judge.that(
-        expires > now.hi,
-        f"{name}: expiration",
-        seen=f"in {expires - now.hi:.0f} s",
-        remedy="keep it longer (spec.ttl)",
-        name=name,
-        code="backup-expired",
-        about=stored,
-    )
+    remedy = "schedule backups more often"
+    check_age(judge, f"{name}: age", backup_time, now, plan.max_age, remedy, name=name, about=stored)
+    expires, subject, remedy = stored.moment("expiration"), f"{name}: expiration", "keep it longer (spec.ttl)"
+    left = f"in {expires - now.hi:.0f} s"
+    judge.that(expires > now.hi, subject, seen=left, remedy=remedy, name=name, code="backup-expired", about=stored)
 
 
 def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
@@ -177,10 +165,8 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
     least = max(skew.lo, min(0.0, skew.hi))
     judge.measure("Velero's clock less the API server's", least, "s", skew.lo, skew.hi)
     if skew.off > plan.max_age:
-        problem = (
-            f"it and the API server's are {skew.off:.0f} s apart, more than the objective: the age cannot be determined"
-        )
-        judge.unsure(subject, problem)
+        problem = f"it and the API server's are {skew.off:.0f} s apart, more than the objective"
+        judge.unsure(subject, f"{problem}: the age cannot be determined")
         return None
     return control_plane.clock(cluster) + skew
 
@@ -248,11 +234,7 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
     for space in plan.namespaces:
         subject, namespace = f"namespace {space}", ObjectRef.for_namespace(space)
         label = f"excludes it because of its label {LEFT_OUT}" if space in excluded_namespaces else ""
-        matching = {
-            schedule["metadata"]["name"]: inactive_reason(schedule)
-            for schedule in schedules
-            if includes(template_of(schedule), space)
-        }
+        matching = {name_of(each): inactive_reason(each) for each in schedules if includes(template_of(each), space)}
         problems = {name: why or label or omissions.get((name, space), "") for name, why in matching.items()}
         active = {name for name, why in problems.items() if not why}
         if not judge.that(
@@ -275,26 +257,15 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
             if name in active and includes(backup["spec"], space):  # the namespace may have been added recently
                 newest[name] = backup
         if not newest:
-            judge.bad(
-                f"{subject}: backups",
-                seen="the schedule has no completed backup",
-                remedy="read Velero's log",
-                name=subject,
-                code="no-completed-backup",
-                about=namespace,
-            )
+            title, problem, remedy = f"{subject}: backups", "the schedule has no completed backup", "read Velero's log"
+            judge.bad(title, seen=problem, remedy=remedy, name=subject, code="no-completed-backup", about=namespace)
             continue
         last[space] = max(seconds_of(b["status"]["startTimestamp"]) for b in newest.values())
         kept = max(float(duration(b["spec"].get("ttl") or "0s")) for b in newest.values())
-        judge.that(
-            kept >= plan.store.retention,
-            f"{subject}: kept",
-            seen=f"{kept / DAY:.1f} days, {plan.store.retention / DAY:g} days are required",
-            remedy="give the template of the schedule a longer ttl",
-            name=subject,
-            code="short-retention",
-            about=namespace,
-        )
+        title, is_enough = f"{subject}: kept", kept >= plan.store.retention
+        days = f"{kept / DAY:.1f} days, {plan.store.retention / DAY:g} days are required"
+        remedy = "give the template of the schedule a longer ttl"
+        judge.that(is_enough, title, seen=days, remedy=remedy, name=subject, code="short-retention", about=namespace)
     if last and (now := clock(judge, cluster, plan)):
         for space, start in last.items():
             subject, namespace = f"namespace {space}", ObjectRef.for_namespace(space)

@@ -72,16 +72,14 @@ def unrestored_reason(obj: Mapping[str, Any]) -> str:
 
 
 def comparable(obj: Mapping[str, Any]) -> Object:
-    """Returns the object without the fields that Velero adds or removes during a backup or a restore."""
-    return _without_claim_source(without_velero_containers(obj))
+    """Returns the object without the fields that Velero adds or removes during a backup or a restore.
 
-
-def _without_claim_source(obj: Object) -> Object:
-    """Returns a claim without its data source and selector, which Velero removes once the volume exists
-    (pkg/backup/actions/backup_pv_action.go). Velero keeps the selector of a claim that requests no storage class."""
+    Velero removes the data source and the selector of a claim once the volume exists
+    (pkg/backup/actions/backup_pv_action.go). It keeps the selector of a claim that requests no storage class.
+    """
     spec = obj.get("spec") or {}
     if normalize.built_in(obj) != "PersistentVolumeClaim" or not spec:
-        return obj
+        return without_velero_containers(obj)
     omitted = {"dataSource", "dataSourceRef"} | (set() if spec.get("storageClassName") == "" else {"selector"})
     return {**obj, "spec": {key: value for key, value in spec.items() if key not in omitted}}
 

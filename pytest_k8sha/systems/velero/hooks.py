@@ -67,34 +67,23 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
         return
     expected, pod_names = sum(due.values()), ", ".join([*due][:3]) or "pods that are not in the backup"
     if expected or attempted:
-        judge.that(
-            attempted >= expected,
-            f"{name}: hooks that ran",
-            seen=f"{attempted} of {max(attempted, expected)}, declared for {pod_names}",
-            remedy="check the backup's log for why it was not attempted",
-            name=name,
-            code="hooks-not-run",
-        )
-        judge.that(
-            not failed,
-            f"{name}: hooks that failed",
-            seen=f"{failed} of {attempted}",
-            remedy=f"correct the hook's command; "
-            f"`{commands.command('velero backup logs {}', stored.name)}` shows its output",
-            name=name,
-            code="hooks-failed",
-        )
+        tally = f"{attempted} of {max(attempted, expected)}, declared for {pod_names}"
+        subject, remedy = f"{name}: hooks that ran", "check the backup's log for why it was not attempted"
+        judge.that(attempted >= expected, subject, seen=tally, remedy=remedy, name=name, code="hooks-not-run")
+        logs = commands.command("velero backup logs {}", stored.name)
+        tally, remedy = f"{failed} of {attempted}", f"correct the hook's command; `{logs}` shows its output"
+        judge.that(not failed, f"{name}: hooks that failed", seen=tally, remedy=remedy, name=name, code="hooks-failed")
     names = Counter(rule.get("name") for rule in rules)
     for rule in rules:
-        subject = ObjectRef.for_name(f"{name}: hook {rule.get('name')}")
+        hook = ObjectRef.for_name(f"{name}: hook {rule.get('name')}")
         if names[rule.get("name")] > 1:
-            judge.unsure(subject, "another one has its name, and Velero reports only one of them")
+            judge.unsure(hook, "another one has its name, and Velero reports only one of them")
         elif any(_fits(rule, pod) for _, pod in pods):
-            judge.ok(subject, "it selects pods")
+            judge.ok(hook, "it selects pods")
         elif failed:
-            judge.unsure(subject, "it selects no pod in the backup, but a pod whose hook failed may be missing from it")
+            judge.unsure(hook, "it selects no pod in the backup, but a pod whose hook failed may be missing from it")
         else:
-            judge.bad(subject, seen="it selects no pod", remedy="correct its selector", code="hook-selects-no-pod")
+            judge.bad(hook, seen="it selects no pod", remedy="correct its selector", code="hook-selects-no-pod")
 
 
 def judge_restore_hooks(
@@ -106,25 +95,18 @@ def judge_restore_hooks(
     due = [p["metadata"]["name"] for p in pods if AFTER in annotations_of(p) and not is_terminated(p)]
     if not (due or attempted):
         return
+    subject, restore = "hooks of the restore", ObjectRef.for_name("Restore")
     if "nodes:real" not in cluster.capabilities.known:
-        judge.skip("hooks of the restore", "the nodes are simulated, and run no command")
+        judge.skip(subject, "the nodes are simulated, and run no command")
     elif attempted < len(due) and not failed:
         reason = f"{len(due)} pods declare a command, such as {due[0]}, and Velero attempted {attempted}"
-        judge.unsure(ObjectRef.for_name("hooks of the restore"), reason)
+        judge.unsure(ObjectRef.for_name(subject), reason)
     else:
-        judge.that(
-            not failed,
-            "hooks of the restore",
-            seen=f"{failed} of {attempted} failed",
-            remedy="correct the command",
-            name="Restore",
-            code="hooks-failed",
-            about=ObjectRef.for_name("Restore"),
-        )
+        tally, remedy = f"{failed} of {attempted} failed", "correct the command"
+        judge.that(not failed, subject, seen=tally, remedy=remedy, name="Restore", code="hooks-failed", about=restore)
 
 
 def _counts(hook_status: Mapping[str, Any] | None) -> tuple[int, int]:
-    """Returns the numbers of attempted and failed hooks in a ``hookStatus``."""
     counts = hook_status or {}
     return int(counts.get("hooksAttempted") or 0), int(counts.get("hooksFailed") or 0)
 

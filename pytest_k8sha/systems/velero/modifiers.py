@@ -148,9 +148,8 @@ class Modifiers(Part):
 
 def load(path: Path) -> Modifiers:
     """Reads a file of modifiers. Raises `FileProblems` for all validation errors and unsupported features."""
-    return typed(
-        path, Modifiers, expected="one mapping is expected, as Velero describes it (Restore Resource Modifiers)"
-    )
+    expected = "one mapping is expected, as Velero describes it (Restore Resource Modifiers)"
+    return typed(path, Modifiers, expected=expected)
 
 
 def _glob(pattern: str, resource: str) -> bool:
@@ -182,8 +181,5 @@ def _at_pointer(obj: Any, path: str) -> Any:
         try:
             node = node[int(name)] if isinstance(node, list) else node[name]
         except (KeyError, IndexError, TypeError, ValueError):
-            return _MISSING
+            return object()
     return node
-
-
-_MISSING = object()

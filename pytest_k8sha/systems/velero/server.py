@@ -55,12 +55,10 @@ _GRACE = 10.0
 def programs(settings: Settings) -> tuple[Path, Path]:
     """Returns the server and its S3 plugin, from ``K8SHA_BIN_DIR`` or PATH. Raises `NotEvaluated` if one is missing."""
     searched = os.pathsep.join(filter(None, [str(settings.bin_dir or ""), os.environ.get("PATH", "")]))
-    paths = [shutil.which(name, path=searched) for name in (SERVER, PLUGIN)]
-    if not all(paths):
-        missing = " and ".join(name for name, path in zip((SERVER, PLUGIN), paths, strict=True) if not path)
+    paths = {name: Path(path) for name in (SERVER, PLUGIN) if (path := shutil.which(name, path=searched))}
+    if missing := " and ".join(name for name in (SERVER, PLUGIN) if name not in paths):
         raise NotEvaluated(f"this machine has no {missing}", remedy="put it on PATH; both are in Velero's images")
-    server, plugin = map(Path, filter(None, paths))
-    return server, plugin
+    return paths[SERVER], paths[PLUGIN]
 
 
 class Server:
@@ -137,14 +135,12 @@ def spec_of(store: ObjectStorePlan, *, read_only: bool = False) -> dict[str, Any
     if store.endpoint:
         # S3 services other than AWS lack its host names and, often, its newer checksums.
         config |= {"s3ForcePathStyle": "true", "s3Url": store.endpoint, "checksumAlgorithm": ""}
-    object_storage = {"bucket": store.bucket, "prefix": store.prefix.strip("/")}
-    mode = "ReadOnly" if read_only else "ReadWrite"
     return {
         "provider": "velero.io/aws",
         "default": True,
-        "accessMode": mode,
+        "accessMode": "ReadOnly" if read_only else "ReadWrite",
         "config": config,
-        "objectStorage": object_storage,
+        "objectStorage": {"bucket": store.bucket, "prefix": store.prefix.strip("/")},
     }
 
 

@@ -71,23 +71,18 @@ class Choice:
         """Whether backups include an object of this resource with these labels. An empty ``resource`` stands for any
         resource that the template does not list."""
         chosen = not self.selectors or any(selects(selector, labels) for selector in self.selectors)
-        return chosen and self._names(resource)
+        return chosen and _is_included(resource, self.included, self.excluded)
 
     def brings(self, claim: Key, pods: Iterable[Mapping[str, Any]]) -> bool:
         """Whether backups include a claim regardless of its labels. Velero includes the claims that an included pod
         mounts."""
-        return self._names(CLAIMS) and any(_mounts(pod, claim) and self._takes_pod(pod) for pod in pods)
+        mounting = (labels_of(pod) for pod in pods if _mounts(pod, claim))
+        included = (labels.get(LEFT_OUT) != "true" and self.takes("pods", labels) for labels in mounting)
+        return _is_included(CLAIMS, self.included, self.excluded) and any(included)
 
     def action(self, claim: Mapping[str, Any], volume: Mapping[str, Any]) -> str:
         """Returns the resource policy's action for the data of a claim, such as ``skip``. Empty if no rule matches."""
         return next((rule.action.type for rule in self.volumes if rule.conditions.fit(claim, volume)), "")
-
-    def _names(self, resource: str) -> bool:
-        return _is_included(resource, self.included, self.excluded)
-
-    def _takes_pod(self, pod: Mapping[str, Any]) -> bool:
-        labels = labels_of(pod)
-        return labels.get(LEFT_OUT) != "true" and self.takes("pods", labels)
 
 
 def _mounts(pod: Mapping[str, Any], claim: Key) -> bool:

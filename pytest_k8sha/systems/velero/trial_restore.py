@@ -87,9 +87,8 @@ def restores(
     excluded = external_effects.left_out(stored, plan)
     if disks := [key for key in volumes.on_disks(stored) if key.namespace in plan.namespaces]:
         # The volume would be a new cloud disk or the application's own, and be deleted with the namespace.
-        excluded |= dict.fromkeys(
-            [VOLUMES, CLAIMS], "a trial restore in the same cluster skips the application's disks"
-        )
+        reason = "a trial restore in the same cluster skips the application's disks"
+        excluded |= {VOLUMES: reason, CLAIMS: reason}
         for key in disks:
             judge.unsure(f"{key}: files", "its disk was skipped, so the restore of its files was not tested", about=key)
     if source:
@@ -248,11 +247,8 @@ def _restored(
             if plan.modifiers:
                 config_maps.delete(name, plan.namespace)
             restores.delete(name, plan.namespace)
-            eventually(
-                lambda: restores.find(name, plan.namespace) is None,
-                what="its log is gone",
-                timeout=_LOG_DELETION_TIMEOUT,
-            )
+            goal = "its log is gone"
+            eventually(lambda: restores.find(name, plan.namespace) is None, what=goal, timeout=_LOG_DELETION_TIMEOUT)
 
 
 def _await_completion(restores: Resource, created: Mapping[str, Any], timeout: float) -> Mapping[str, Any]:

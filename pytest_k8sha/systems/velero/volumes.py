@@ -105,13 +105,9 @@ def compared(source: file_digests.Tree, restored: file_digests.Tree, stored: Sto
     unchanged = {name: entry for name, entry in source.items() if entry.is_file and entry.changed < began}
     present = {name: restored[name] for name in unchanged if name in restored}
     intact = [name for name, entry in present.items() if entry.written == unchanged[name].written]
-    corrupted = file_digests.differences(
-        {name: unchanged[name] for name in intact}, {name: present[name] for name in intact}
-    )
+    corrupted = file_digests.differences({n: unchanged[n] for n in intact}, {n: present[n] for n in intact})
     missing = [f"{name} is missing" for name in sorted(unchanged.keys() - present.keys())]
-    missing += [
-        f"{name} is empty" for name, entry in present.items() if entry.is_empty and not unchanged[name].is_empty
-    ]
+    missing += [f"{name} is empty" for name in present if present[name].is_empty and not unchanged[name].is_empty]
     if not unchanged:
         return Verdict.INCONCLUSIVE, "its source has no file that predates the backup"
     if corrupted:
@@ -125,7 +121,6 @@ def compared(source: file_digests.Tree, restored: file_digests.Tree, stored: Sto
 
 
 def _tree(cluster: Cluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
-    """Returns the files of a claim."""
     with helper_pod.reading(cluster, key.namespace, {PLACE: key.name}, plan.image) as pod:
         return file_digests.read(pod, PLACE, plan.takes)
 
@@ -153,7 +148,6 @@ def _methods(stored: Stored, key: Key) -> set[str]:
 
 
 def _entries(stored: Stored, key: Key) -> list[dict[str, Any]]:
-    """Returns the volume info entries of a claim."""
     return [e for e in stored.volumes if (e.get("pvcNamespace"), e.get("pvcName")) == (key.namespace, key.name)]
 
 
