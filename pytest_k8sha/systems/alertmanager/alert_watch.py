@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.extension import Inconclusive, WaitTimeout, eventually
+from pytest_k8sha.core.wait import wait_at_most
+from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.polling import Poller
@@ -103,10 +103,8 @@ class AlertWatch(Poller):
         """Returns why a firing alert does not reach its receiver; empty if it does."""
         if self._is_routed(name, look):
             return ""
-        alert = look.alerts[name][0]
-        return (
-            alert.hushed or f"it is routed to {', '.join(alert.receivers)}, not to {self.plan.expected[name].receiver}"
-        )
+        alert, receiver = look.alerts[name][0], self.plan.expected[name].receiver
+        return alert.hushed or f"it is routed to {', '.join(alert.receivers)}, not to {receiver}"
 
     def _is_routed(self, name: str, poll: Look) -> bool:
         """Whether the alert is firing, not suppressed, and routed to its receiver."""
@@ -132,10 +130,8 @@ class AlertWatch(Poller):
             spent = self.looks[-1].asked - (since.end or since.start) if self.looks else 0.0
             return all(spent > seconds or when(name, since).bounded for name, seconds in limits.items())
 
-        with suppress(WaitTimeout):
-            eventually(
-                settled, what="the alerts", timeout=max(limits.values()) + _POLL_MARGIN, interval=PERIOD / 5, growth=1.0
-            )
+        timeout = max(limits.values()) + _POLL_MARGIN
+        wait_at_most(settled, goal="the alerts", timeout=timeout, interval=PERIOD / 5, growth=1.0)
 
     def look(self) -> float:
         started, alerts_by_name, problem = clock.now(), {name: list[Alert]() for name in self.plan.expected}, ""

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial
     from pytest_k8sha.extension import Judge
     from pytest_k8sha.faults.probes.outage import Fault
-    from pytest_k8sha.systems.alertmanager.client import Rule
 
 ALERT_CONTROLS = ["SOC2:CC7.2", "SOC2:CC7.3", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "NIST-800-53r5:IR-4", "DORA:10"]
 
@@ -80,13 +79,9 @@ def _report_missing_notification(judge: Judge, alert: ObjectRef, fired: Look, su
     elif fired.peers > 1:
         judge.unsure(alert, f"it fired, and the queried Alertmanager, one of {fired.peers}, notified no receiver")
     else:
-        judge.bad(
-            alert,
-            seen="it fired, and no receiver was notified: no notification has been delivered since then",
-            remedy="see Alertmanager's log, the receiver's address, and `group_wait` and the time intervals of the "
-            "route",
-            code="notification-not-sent",
-        )
+        observation = "it fired, and no receiver was notified: no notification has been delivered since then"
+        remedy = "see Alertmanager's log, the receiver's address, and `group_wait` and the time intervals of the route"
+        judge.bad(alert, seen=observation, remedy=remedy, code="notification-not-sent")
 
 
 @check(
@@ -125,7 +120,8 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
     judge.that(bool(receivers), ObjectRef.for_name("Prometheus"), seen=summary, remedy=remedy, code="no-alertmanager")
     for name, expected in plan.expected.items():
         alert = ObjectRef.for_name(name)
-        same_name = [(rule, _static_labels(rule)) for rule in rules if rule.name == name]
+        # The value of a templated label is known only when the alert fires.
+        same_name = [(r, {k: v for k, v in r.labels.items() if "{{" not in v}) for r in rules if r.name == name]
         # Alerts inherit their rule's labels, so a rule with another value is about another cluster.
         pairs = expected.labels.items()
         matching = [(rule, static) for rule, static in same_name if all(static.get(k, v) == v for k, v in pairs)]
@@ -154,11 +150,6 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
                 judge.unsure(alert, "its rule has not been evaluated yet")
             else:
                 judge.ok(alert, f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it")
-
-
-def _static_labels(rule: Rule) -> dict[str, str]:
-    """Returns the rule's labels without templated ones, whose values are known only when it fires."""
-    return {name: value for name, value in rule.labels.items() if "{{" not in value}
 
 
 CHECKS = [check_alert_rules, check_notifications]

@@ -106,7 +106,6 @@ class Monitor:
         return Sent(arrived, started, int(metrics.get("alertmanager_cluster_members", [1.0])[0]))
 
     def silences(self) -> list[Silence]:
-        """Returns the active silences."""
         return [
             Silence(
                 tuple((m["name"], m["value"], m["isRegex"], m.get("isEqual", True)) for m in silence["matchers"]),
@@ -153,8 +152,5 @@ def _alert(alert: Mapping[str, Any]) -> Alert:
     status = alert["status"]
     reasons = {"silenced": "silencedBy", "inhibited": "inhibitedBy", "muted": "mutedBy"}  # the last by time intervals
     why = "; ".join(f"{how} by {', '.join(status[key])}" for how, key in reasons.items() if status.get(key))
-    return Alert(
-        alert["labels"],
-        tuple(receiver["name"] for receiver in alert["receivers"]),
-        (why or "suppressed") if status["state"] == "suppressed" else "",
-    )
+    receivers = tuple(receiver["name"] for receiver in alert["receivers"])
+    return Alert(alert["labels"], receivers, (why or "suppressed") if status["state"] == "suppressed" else "")

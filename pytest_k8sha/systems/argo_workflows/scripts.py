@@ -49,18 +49,18 @@ def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
         if calls and not re.search(r"(?i)kubeconfig|--context|--token", str(template)):
             changes |= any(_CHANGES & {*call.argv} for call in calls)
             yield from _access(script, template, scope)
-    for name, location in empty_checks if changes else ():
+    if not changes:
+        return
+    for name, location in empty_checks:
         message = f"template {name} only prints text, so it succeeds whatever the state of the service is"
         yield INEFFECTIVE.failed("checks-nothing", location, message, "request the service with curl --fail")
-    if changes and not definitions.always_has(obj, scope, lambda spec: spec.get("onExit") or spec.get("hooks")):
+    if not definitions.always_has(obj, scope, lambda spec: spec.get("onExit") or spec.get("hooks")):
         message = "it changes workloads and has no exit handler, so no notification is sent when a step fails"
         yield INEFFECTIVE.failed("no-exit-handler", at, message, "add onExit with a notification", "note")
-    if changes and not definitions.always_has(
-        obj, scope, lambda spec: re.search("activeDeadline|'timeout'", str(spec))
-    ):
+    if not definitions.always_has(obj, scope, lambda spec: re.search("activeDeadline|'timeout'", str(spec))):
         message = "it changes workloads and has no deadline, so a step whose pod cannot start waits forever"
         yield INEFFECTIVE.failed("no-deadline", at, message, "set activeDeadlineSeconds below the RTO", "note")
-    if changes and obj["kind"] == "Workflow" and "generateName" not in obj["metadata"]:
+    if obj["kind"] == "Workflow" and "generateName" not in obj["metadata"]:
         message = "it runs as soon as it is applied, and its fixed name keeps it from running again"
         remedy = "make it a WorkflowTemplate, and submit that for each incident"
         yield INEFFECTIVE.failed("runs-once", FieldPath(obj, ("kind",)), message, remedy)
@@ -85,21 +85,14 @@ def _only_prints(script: Script) -> bool:
     return bool(commands) and all(c.program in {"echo", "printf"} and not c.writer.output for c in commands)
 
 
-def _always_runs(command: shell.Command) -> bool:
-    return all(keyword == "{" for keyword, _ in command.blocks)
-
-
 def _ignored_failures(script: Script, name: str) -> Iterator[Finding]:
     """Without ``set -e``, the exit code of a script is that of its last command."""
     last = next((command for command in reversed(script.commands) if command.arguments), None)
-    if not last or last.program not in {"echo", "printf"} or last.before in {"&&", "||"} or not _always_runs(last):
+    if not last or last.program not in {"echo", "printf"}:
         return
-    if (
-        may_be_on(script, last, "e", "errexit")
-        or script.is_open
-        or "$?" in script.text
-        or script.runs("exit", "return", "trap")
-    ):
+    is_conditional = last.before in {"&&", "||"} or any(keyword != "{" for keyword, _ in last.blocks)
+    sets_exit_code = "$?" in script.text or script.runs("exit", "return", "trap")
+    if is_conditional or may_be_on(script, last, "e", "errexit") or script.is_open or sets_exit_code:
         return
     for command in script.runs("kubectl", "curl"):
         arguments = set(command.argv)
@@ -131,10 +124,7 @@ def _access(script: Script, template: Object, scope: Scope) -> Iterator[Finding]
         )
     targeted = [call for call in calls if "parameters." in " ".join(call.argv) and _CHANGES & {*call.argv}]
     if unqualified := [call for call in targeted if not call.option("-n", "--namespace", "-f")]:
-        yield INEFFECTIVE.failed(
-            "workflow-namespace",
-            script.at(unqualified[0]),
-            f"kubectl has no --namespace, so it finds its target only in the workflow's own namespace {namespace}",
-            "pass the namespace of the service as a parameter",
-            "note" if namespace == "default" or any(pod.namespace == namespace for pod in scope.pods) else None,
-        )
+        message = f"kubectl has no --namespace, so it finds its target only in the workflow's own namespace {namespace}"
+        remedy, at = "pass the namespace of the service as a parameter", script.at(unqualified[0])
+        may_be_intended = namespace == "default" or any(pod.namespace == namespace for pod in scope.pods)
+        yield INEFFECTIVE.failed("workflow-namespace", at, message, remedy, "note" if may_be_intended else None)

@@ -50,9 +50,8 @@ class Memory:
             raise UsageError(f"{path} does not record a valid active member ({error})", remedy=remedy) from error
         if memory.active not in {"", *names}:
             problem = f"the active member recorded in {path} is not in the plan"
-            raise UsageError(
-                problem, value=memory.active, allowed=names, remedy=f"restore its name in the plan; or {remedy}"
-            )
+            remedy = f"restore its name in the plan; or {remedy}"
+            raise UsageError(problem, value=memory.active, allowed=names, remedy=remedy)
         return memory
 
     def save(self, path: Path) -> None:
@@ -133,8 +132,7 @@ class Arbiter:
 
     def next_leader(self, without: str = "") -> str:
         """Returns the most preferred member that may take over; empty if there is none."""
-        eligible = [n for n in self.names if n != without and n not in self.memory.drained and not self.objection(n)]
-        return eligible[0] if eligible else ""
+        return next((n for n in self.names if n not in {without, *self.memory.drained} and not self.objection(n)), "")
 
     def unfit(self) -> str:
         """Returns why no standby may take over from the active member; empty if one may."""
@@ -142,9 +140,7 @@ class Arbiter:
         if self.next_leader(without=active):
             return ""
         standbys = [name for name in self.names if name != active]
-        objections = (
-            self.objection(name) or f"{name} is drained until an operator switches to it" for name in standbys
-        )
+        objections = (self.objection(n) or f"{n} is drained until an operator switches to it" for n in standbys)
         return f"no member can take over: {'; '.join(objections)}"
 
     def due(self, now: float) -> tuple[str, str]:

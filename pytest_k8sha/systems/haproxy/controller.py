@@ -60,12 +60,11 @@ class Gatekeeper:
         try:
             server = Server(self.rules.control, self._answer)
         except OSError as error:
-            raise EnvironmentFailure(
-                f"the gate cannot listen for commands at {self.rules.control} ({error.strerror})",
-                remedy="stop the gate that is running there"
-                if error.errno == errno.EADDRINUSE
-                else "mechanism.gate.control: an address of this machine, and a port that this user may bind",
-            ) from error
+            remedy = "mechanism.gate.control: an address of this machine, and a port that this user may bind"
+            if error.errno == errno.EADDRINUSE:
+                remedy = "stop the gate that is running there"
+            problem = f"the gate cannot listen for commands at {self.rules.control} ({error.strerror})"
+            raise EnvironmentFailure(problem, remedy=remedy) from error
         threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True).start()
         try:
             self._traffic()
@@ -80,19 +79,15 @@ class Gatekeeper:
             if self._program is not None:
                 self._program.end(2.0)
 
-    # --- each round --------------------------------------------------------------------------------------------------
-
     def _traffic(self) -> None:
         """Starts HAProxy, or restarts it if it has exited."""
         if self._socket is not None:
             self._proxy = haproxy.Runtime(self._socket)
             self._applied = None  # a reload by its owner silently resets the runtime settings
-            return
-        if self._program is not None and self._program.code is None:
-            return
-        addresses = {name: str(self.plan.members[name].address) for name in self.plan.names}
-        self._program, self._proxy = haproxy.start(self.rules.listen, self._folder, addresses, self.rules.timeout)
-        self._applied = None
+        elif self._program is None or self._program.code is not None:
+            addresses = {name: str(self.plan.members[name].address) for name in self.plan.names}
+            self._program, self._proxy = haproxy.start(self.rules.listen, self._folder, addresses, self.rules.timeout)
+            self._applied = None
 
     def _round(self, pool: ThreadPoolExecutor) -> None:
         names = self.plan.names
@@ -130,8 +125,6 @@ class Gatekeeper:
         if reply.status != 200:
             return f"its health check returned {reply.status}: {reply.text[:200]}"
         return "its health check was answered from a cache" if "{nonce}" in url and nonce not in reply.text else ""
-
-    # --- hand-over ---------------------------------------------------------------------------------------------------
 
     def _hand_over(self, to: str, *, ordered: bool, force: bool = False) -> None:
         """Makes ``to`` active. The caller holds ``_moving``. On `SwitchRefused` the old member stays active."""
@@ -197,8 +190,6 @@ class Gatekeeper:
             self._proxy.lead(writer, shares)
             self._applied = writer, shares
 
-    # --- orders ------------------------------------------------------------------------------------------------------
-
     def _answer(self, request: Request) -> Response:
         authorization = self._secret.get("Authorization", "")
         if authorization and not hmac.compare_digest(request.headers.get("Authorization") or "", authorization):
@@ -213,15 +204,15 @@ class Gatekeeper:
                 case "POST", "/lease":
                     return self._lease(json.loads(request.body))
                 case "POST", "/switch" if member:
-                    self._order(member, force=request.query.get("force") == "yes")
+                    with self._moving:
+                        self._hand_over(member, ordered=True, force=request.query.get("force") == "yes")
                 case "POST", "/drain" if member:
                     self._drain(member)
                 case "POST", "/failback":
                     self._failback()
                 case _:
-                    return Response(
-                        404, "GET /status, POST /switch?to=, /drain?member=, /failback and /lease are supported"
-                    )
+                    supported = "GET /status, POST /switch?to=, /drain?member=, /failback and /lease"
+                    return Response(404, f"{supported} are supported")
         except SwitchRefused as error:
             return Response(409, str(error))
         except (K8shaError, ValueError, KeyError) as error:
@@ -229,19 +220,13 @@ class Gatekeeper:
         return Response(body=self._status())
 
     def _lease(self, request: dict[str, object]) -> Response:
-        member = str(request["member"])
-        term = int(str(request["term"]))
-        level = request["level"]
+        member, term, level = str(request["member"]), int(str(request["term"])), request["level"]
         nonce = str(request.get("word"))
         with self._lock:
             arbiter = self._arbiter
             granted = arbiter.grant(member, term, level if isinstance(level, list) else [], clock.now(), nonce)
             lease = {"seconds": self.rules.lease, "term": arbiter.memory.term, "word": arbiter.word}
             return Response(200 if granted else 409, lease)
-
-    def _order(self, to: str, *, force: bool = False) -> None:
-        with self._moving:
-            self._hand_over(to, ordered=True, force=force)
 
     def _drain(self, member: str) -> None:
         with self._moving:
@@ -260,7 +245,8 @@ class Gatekeeper:
         with self._lock:
             if reason := self._arbiter.too_soon(first, clock.now()):
                 raise SwitchRefused(reason)
-        self._order(first)
+        with self._moving:
+            self._hand_over(first, ordered=True)
 
     def _status(self) -> dict[str, object]:
         with self._lock:

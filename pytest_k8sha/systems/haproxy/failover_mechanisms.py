@@ -21,22 +21,18 @@ def credentials(gate: Gate, folder: Path) -> dict[str, str]:
     return {"Authorization": f"Bearer {(folder / gate.token).read_text().strip()}"} if gate.token else {}
 
 
-def _gate_commands(gate: Gate) -> Orders:
-    """Returns the gate's commands, which are HTTP calls like those of any other mechanism."""
+def _create(gate: Gate, plan: Plan, folder: Path, _clusters: Mapping[str, Cluster]) -> Ordered:
+    """The gate's commands are HTTP calls, like those of any other mechanism."""
     base = f"http://{gate.control}"
-    # The gate waits for the write lease to expire, and for a health check of the new member.
-    timeout = 2 * (gate.lease + gate.timeout) + 10
-    return Orders(
+    orders = Orders(
         status=[f"{base}/status"],
         switch=[f"{base}/switch?to=${{to}}"],
         drain=[f"{base}/drain?member=${{member}}"],
         failback=[f"{base}/failback"],
-        timeout=timeout,
+        # The gate waits for the write lease to expire, and for a health check of the new member.
+        timeout=2 * (gate.lease + gate.timeout) + 10,
     )
-
-
-def _create(gate: Gate, plan: Plan, folder: Path, _clusters: Mapping[str, Cluster]) -> Ordered:
-    return Ordered(_gate_commands(gate), plan.names, folder, credentials(gate, folder))
+    return Ordered(orders, plan.names, folder, credentials(gate, folder))
 
 
 def _validate(gate: Gate, plan: Plan, folder: Path) -> Iterator[Problem]:

@@ -35,9 +35,8 @@ def program() -> str:
 
 def configuration(listen: str, path: str, addresses: Mapping[str, str], timeout: float) -> str:
     """Returns HAProxy's configuration. Every member is disabled until it is activated."""
-    text = CONFIGURATION.format(
-        listen=listen, socket=path, timeout=max(1, round(1000 * timeout)), writers=WRITERS, readers=READERS
-    )
+    milliseconds = max(1, round(1000 * timeout))
+    text = CONFIGURATION.format(listen=listen, socket=path, timeout=milliseconds, writers=WRITERS, readers=READERS)
     for backend in (WRITERS, READERS):
         text += f"backend {backend}\n"
         text += "".join(f"    server {name} {address} weight 100 disabled\n" for name, address in addresses.items())
@@ -76,9 +75,7 @@ class Runtime:
                 link.settimeout(_TIMEOUT)
                 link.connect(address)
                 link.sendall(";".join(commands).encode() + b"\n")
-                pieces = []
-                while piece := link.recv(65536):
-                    pieces.append(piece)
+                pieces = list(iter(lambda: link.recv(65536), b""))
         except OSError as error:
             raise HaproxySilent(f"HAProxy does not answer at {self._path}: {error}") from error
         return b"".join(pieces).decode("utf-8", "replace").strip()

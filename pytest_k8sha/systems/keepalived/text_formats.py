@@ -87,9 +87,8 @@ class Instance:
     def mistake(
         self, rule: Rule, code: str, line: int, message: str, remedy: str, severity: Severity | None = None
     ) -> Finding:
-        return rule.failed(
-            code, self.file.at_line(line), f"vrrp_instance {self.block.name}: {message}", remedy, severity
-        )
+        message = f"vrrp_instance {self.block.name}: {message}"
+        return rule.failed(code, self.file.at_line(line), message, remedy, severity)
 
 
 @dataclass
@@ -220,9 +219,8 @@ def _tracking(instance: Instance, *, has_peer: bool, tracked_by_group: bool) -> 
                 "send a request through the proxy, such as `curl -sfk https://localhost:6443/livez`; "
                 "omit -f if the API server refuses requests without credentials"
             )
-            yield instance.mistake(
-                VIRTUAL_ADDRESS, "process-check-only", script.line_of("script"), message, remedy, "note"
-            )
+            line = script.line_of("script")
+            yield instance.mistake(VIRTUAL_ADDRESS, "process-check-only", line, message, remedy, "note")
 
 
 def _with_peers(

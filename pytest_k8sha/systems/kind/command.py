@@ -86,7 +86,6 @@ class Kind:
         self._run(["delete", "cluster", "--name", cluster, "--kubeconfig", kubeconfig], timeout=_DELETE)
 
     def kubeconfig(self, cluster: str) -> str:
-        """The text of a cluster's kubeconfig."""
         return self._run(["get", "kubeconfig", "--name", cluster], timeout=_ANSWER).stdout
 
     def export_logs(self, cluster: str, folder: Path, *, timeout: float) -> str:
@@ -100,29 +99,27 @@ class Kind:
     def load(self, cluster: str, image: str, nodes: Sequence[str]) -> None:
         """Copies an image of the engine to the nodes."""
         where = commands.Options(commands.argv("--name {} --nodes {}", cluster, ",".join(nodes)))
-        if self.engine.name == "docker":  # `kind load docker-image` uses Docker, whatever engine kind is set to use
-            try:
-                self._run(commands.argv("load docker-image {} {}", image, where), timeout=_LOAD)
-            except ProgramFailed as error:
-                if not _MISSING_CONTENT.search(str(error)):
-                    raise
-            else:
-                return
+        # `kind load docker-image` uses Docker, whatever engine kind is set to use.
+        if self.engine.name == "docker" and self._load("docker-image", image, where):
+            return
         with temporary.folder() as folder:
             archive = folder / "image.tar"
             self.engine.save(image, archive, timeout=_LOAD)
-            self._import(archive, where, nodes)
+            if not self._load("image-archive", archive, where):
+                # The archive still lists other platforms. Unlike kind, import only the platform of the node.
+                command = ("ctr", "--namespace=k8s.io", "images", "import", "--digests", "-")
+                for node in nodes:
+                    self.engine.execute(node, *command, stdin=archive.read_bytes(), timeout=_LOAD)
 
-    def _import(self, archive: Path, where: commands.Options, nodes: Sequence[str]) -> None:
+    def _load(self, subcommand: str, source: str | Path, where: commands.Options) -> bool:
+        """Returns False if `kind load` fails with `_MISSING_CONTENT`."""
         try:
-            self._run(commands.argv("load image-archive {} {}", archive, where), timeout=_LOAD)
+            self._run(commands.argv("load {} {} {}", subcommand, source, where), timeout=_LOAD)
         except ProgramFailed as error:
             if not _MISSING_CONTENT.search(str(error)):
                 raise
-            # The archive still lists other platforms. Unlike kind, import only the platform of the node.
-            for node in nodes:
-                command = ("ctr", "--namespace=k8s.io", "images", "import", "--digests", "-")
-                self.engine.execute(node, *command, stdin=archive.read_bytes(), timeout=_LOAD)
+            return False
+        return True
 
     def _run(self, arguments: Sequence[str | Path], *, timeout: float) -> processes.Completed:
         return processes.run([self._path(), *arguments], timeout=timeout, env=self.engine.environment)

@@ -15,7 +15,7 @@ from typing import Any
 
 from pytest_k8sha.core import clock, commands, processes, wait
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
-from pytest_k8sha.extension import EnvironmentFailure, K8shaError, WaitTimeout
+from pytest_k8sha.extension import EnvironmentFailure, K8shaError
 from pytest_k8sha.systems.kind import frozen_cgroups
 from pytest_k8sha.systems.kind.image_names import full_name
 
@@ -100,8 +100,6 @@ class Engine:
         answer: dict[str, Any] = json.loads(self.run("info", "--format", "{{json .}}", timeout=_ANSWER).stdout)
         return answer
 
-    # --- nodes ---------------------------------------------------------------------------------------------------
-
     def nodes(self, cluster: str) -> list[NodeContainer]:
         """The node containers of a kind cluster in the order of their names, those that are stopped included."""
         names = self.names(cluster)
@@ -153,8 +151,7 @@ class Engine:
                 removed += names
                 with contextlib.suppress(ProgramFailed):  # the removal continues after a timeout
                     self.run("rm", "-f", "-v", *names, check=False)
-        with contextlib.suppress(WaitTimeout):
-            wait.eventually(lambda: not self.names(cluster), what="the containers are gone", timeout=_GONE)
+        wait.wait_at_most(lambda: not self.names(cluster), goal="the containers are gone", timeout=_GONE)
         if remaining := self.names(cluster):
             problem = f"containers of the kind cluster {cluster} cannot be removed: {', '.join(remaining)}"
             raise EnvironmentFailure(problem, remedy=commands.command("{} rm -f -v {}", self.name, remaining))
@@ -174,8 +171,6 @@ class Engine:
         """The names of a cluster's containers, those that are stopped included."""
         arguments = ("ps", "-a", "--filter", f"label={CLUSTER_LABEL}={cluster}", "--format", "{{.Names}}")
         return self.run(*arguments, timeout=_ANSWER).stdout.split()
-
-    # --- images --------------------------------------------------------------------------------------------------
 
     def has_image(self, image: str) -> bool:
         return bool(self.image(image))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout, eventually
@@ -44,8 +45,6 @@ class KindFaults:
         self._engine, self._cluster = engine, cluster
         self._inside, self._partitions = NodeProcesses(engine), Partitions(engine)
 
-    # --- nodes ---------------------------------------------------------------------------------------------------
-
     def stop_heartbeat(self, node: str) -> None:
         """Kills the node's container. Raises `UsageError` for an unknown node, and `NotEvaluated` for the only
         control-plane node, since without the API nothing could be observed."""
@@ -80,8 +79,6 @@ class KindFaults:
         self.resume_heartbeat(node)
         self._inside.start_kubelet(node)
 
-    # --- containers of pods --------------------------------------------------------------------------------------
-
     def kill_container(self, node: str, container: str) -> None:
         self._inside.kill(self._node(node, self._nodes()).name, container)
 
@@ -94,8 +91,6 @@ class KindFaults:
     def thaw_container(self, node: str, container: str) -> None:
         self._inside.thaw(self._node(node, self._nodes()).name, container)
 
-    # --- the network ---------------------------------------------------------------------------------------------
-
     def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
         self._partitions.partition(self._node(node, self._nodes()).name, pod, addresses)
 
@@ -105,27 +100,25 @@ class KindFaults:
     def rejoin(self, node: str, pod: str) -> None:
         self._partitions.rejoin(self._node(node, self._nodes()).name, pod)
 
-    # --- programs of the control plane ---------------------------------------------------------------------------
-
     def stop(self, component: str, member: int = 0) -> None:
         node = self._member(component, member)
         self._put_aside(node, component)
         self._signal(node, component, "CONT")
         try:
-            self._until_gone(node, component, _GRACE)
+            self._until_gone(node, component)
         except WaitTimeout:
             self._signal(node, component, "KILL")
-            self._until_gone(node, component, _GRACE)
+            self._until_gone(node, component)
 
     def kill(self, component: str, member: int = 0) -> None:
         node = self._member(component, member)
         self._put_aside(node, component)
         self._signal(node, component, "KILL")
-        self._until_gone(node, component, _GRACE)
+        self._until_gone(node, component)
 
     def start(self, component: str, member: int = 0) -> None:
         node = self._member(component, member)
-        self._put_back(node, component)
+        self._move(node, component, _ASIDE, _MANIFESTS)
         self._until_running(node, component, _START)
 
     def freeze(self, component: str, member: int = 0) -> None:
@@ -172,9 +165,8 @@ class KindFaults:
 
     def instance(self, component: str, member: int = 0) -> str:
         """Returns the pid in the node's container, which does not reuse pids while it runs."""
-        completed = self._engine.execute(
-            self._member(component, member), "pgrep", "-o", "-x", component[:_COMM], check=False
-        )
+        node = self._member(component, member)
+        completed = self._engine.execute(node, "pgrep", "-o", "-x", component[:_COMM], check=False)
         return completed.stdout.strip() if completed.code == 0 else ""
 
     def heal(self) -> None:
@@ -190,23 +182,17 @@ class KindFaults:
             self._partitions.rejoin_all(node.name)
         for node in self._control_planes():
             for component in COMPONENTS:
-                self._put_back(node.name, component)
+                self._move(node.name, component, _ASIDE, _MANIFESTS)
                 self._signal(node.name, component, "CONT")
         for node in self._control_planes():
             for component in COMPONENTS:
                 self._until_running(node.name, component, _HEAL)
-            eventually(
-                lambda name=node.name: self._is_ready(name),  # type: ignore[misc]
-                what=f"the API server on {node.name} is ready",
-                timeout=_HEAL,
-                interval=0.3,
-            )
+            goal = f"the API server on {node.name} is ready"
+            eventually(partial(self._is_ready, node.name), what=goal, timeout=_HEAL, interval=0.3)
         for node in self._nodes():
             self._inside.start_kubelet(node.name)
         for name in started:
             self._until_renewed(name)
-
-    # --- the steps -----------------------------------------------------------------------------------------------
 
     def _nodes(self) -> list[NodeContainer]:
         nodes = self._engine.nodes(self._cluster)
@@ -242,9 +228,6 @@ class KindFaults:
         self._engine.execute(node, "mkdir", "-p", _ASIDE)
         self._move(node, component, _MANIFESTS, _ASIDE)
 
-    def _put_back(self, node: str, component: str) -> None:
-        self._move(node, component, _ASIDE, _MANIFESTS)
-
     def _move(self, node: str, component: str, source: str, target: str) -> None:
         """Moves the manifest of a static pod; nothing happens when it is not there."""
         manifest = f"{component}.yaml"
@@ -277,25 +260,12 @@ class KindFaults:
             return str(json.loads(lease)["spec"]["renewTime"]) if lease else ""
 
         before = eventually(renewed, what=f"the lease of {node} can be read", timeout=_HEAL)
-        eventually(
-            renewed,
-            what=f"{node} renews its lease",
-            timeout=_HEAL,
-            accept=lambda renew_time: bool(renew_time) and renew_time != before,
-        )
+        eventually(renewed, what=f"{node} renews its lease", timeout=_HEAL, accept=lambda at: at not in {"", before})
 
-    def _until_gone(self, node: str, component: str, timeout: float) -> None:
-        eventually(
-            lambda: not self._runs(node, component),
-            what=f"{component} on {node} is gone",
-            timeout=timeout,
-            describe=lambda _: "it is still running",
-        )
+    def _until_gone(self, node: str, component: str) -> None:
+        goal, state = f"{component} on {node} is gone", "it is still running"
+        eventually(lambda: not self._runs(node, component), what=goal, timeout=_GRACE, describe=lambda _: state)
 
     def _until_running(self, node: str, component: str, timeout: float) -> None:
-        eventually(
-            lambda: self._runs(node, component),
-            what=f"{component} on {node} runs",
-            timeout=timeout,
-            describe=lambda _: "it is not running",
-        )
+        goal, state = f"{component} on {node} runs", "it is not running"
+        eventually(lambda: self._runs(node, component), what=goal, timeout=timeout, describe=lambda _: state)

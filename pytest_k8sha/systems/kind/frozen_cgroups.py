@@ -7,6 +7,7 @@ ignore SIGKILL, so the engine "did not receive an exit event" and keeps the cont
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 MOUNT = Path("/sys/fs/cgroup/freezer")
@@ -20,10 +21,8 @@ def thaw(container: str, mount: Path = MOUNT) -> list[Path]:
     """
     thawed: list[Path] = []
     for state in sorted(mount.rglob(STATE)):
-        try:
+        with suppress(OSError):  # gone meanwhile, or not ours to write: the engine's answer says what remains
             if container in str(state.parent.relative_to(mount)) and state.read_text().strip() != "THAWED":
                 state.write_text("THAWED")
                 thawed.append(state)
-        except OSError:  # gone meanwhile, or not ours to write: the engine's answer says what remains
-            continue
     return thawed

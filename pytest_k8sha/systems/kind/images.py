@@ -30,19 +30,15 @@ class Images:
         Raises `NotEvaluated` with the image's name when it is neither on the nodes nor in the engine, and cannot be
         (or may not be) pulled.
         """
-        engine = self._kind.engine
-        nodes = [node.name for node in engine.nodes(self._cluster) if node.running]
-        lacking = self.lacking(image, nodes)
+        lacking = self.lacking(image, self._running_nodes())
         if not lacking:
             return []
-        where = f"it is not on node {', '.join(lacking)}"
-        if not engine.has_image(image):
+        if not self.engine.has_image(image):
+            missing = f"needs the image {image}: it is not on node {', '.join(lacking)}, {self.engine.name} has none"
             if not pull:
-                raise NotEvaluated(f"needs the image {image}: {where}, {engine.name} has none, and pulling is off")
-            if problem := engine.pull(image, timeout=_PULL):
-                raise NotEvaluated(
-                    f"needs the image {image}: {where}, {engine.name} has none, and it cannot be pulled ({problem})"
-                )
+                raise NotEvaluated(f"{missing}, and pulling is off")
+            if problem := self.engine.pull(image, timeout=_PULL):
+                raise NotEvaluated(f"{missing}, and it cannot be pulled ({problem})")
         try:
             self._kind.load(self._cluster, image, lacking)
         except K8shaError as error:
@@ -55,27 +51,28 @@ class Images:
         """Copies an image of the engine to every running node. kind leaves out those that have this very build of it.
 
         Raises `UsageError` when the engine has none, and `ProgramFailed`."""
-        engine = self._kind.engine
-        if not engine.has_image(image):
-            remedy = commands.command("{} build -t {} FOLDER", engine.name, image)
-            raise UsageError(f"{engine.name} has no such image", value=image, remedy=remedy)
-        self._kind.load(self._cluster, image, [node.name for node in engine.nodes(self._cluster) if node.running])
+        if not self.engine.has_image(image):
+            remedy = commands.command("{} build -t {} FOLDER", self.engine.name, image)
+            raise UsageError(f"{self.engine.name} has no such image", value=image, remedy=remedy)
+        self._kind.load(self._cluster, image, self._running_nodes())
 
     def may_differ(self, image: str) -> bool:
         """Whether a node lacks the image, or the engine's copy was tagged after the cluster was created and may be a
         new build. Only Docker reports the tag time."""
-        nodes = [node.name for node in self.engine.nodes(self._cluster) if node.running]
+        nodes = self._running_nodes()
         tagged = (self.engine.image(image).get("Metadata") or {}).get("LastTagTime")
         if not tagged or self.lacking(image, nodes):
             return True
         return seconds_of(tagged) > min(seconds_of(self.engine.created(node)) for node in nodes)
 
     def lacking(self, image: str, nodes: Sequence[str]) -> list[str]:
-        """The nodes that do not have the image."""
         name = full_name(image)
         return [node for node in nodes if name not in self.on(node)]
 
     def on(self, node: str) -> set[str]:
         """The names of the images that a node has."""
         command = ("ctr", "--namespace=k8s.io", "images", "ls", "-q")
-        return set(self._kind.engine.execute(node, *command, timeout=_LIST).stdout.split())
+        return set(self.engine.execute(node, *command, timeout=_LIST).stdout.split())
+
+    def _running_nodes(self) -> list[str]:
+        return [node.name for node in self.engine.nodes(self._cluster) if node.running]

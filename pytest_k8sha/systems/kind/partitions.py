@@ -101,9 +101,8 @@ class Partitions:
     def _run(
         self, node: str, pod: str, script: str, *arguments: str, stdin: bytes | None = None, missing_ok: bool = False
     ) -> str:
-        done = self._engine.execute(
-            node, "bash", "-c", _ENTER + script, "k8sha", pod, *arguments, stdin=stdin, check=False
-        )
+        command = ("bash", "-c", _ENTER + script, "k8sha", pod, *arguments)
+        done = self._engine.execute(node, *command, stdin=stdin, check=False)
         if done.code == _NO_POD and not missing_ok:
             raise EnvironmentFailure(f"no pod with the UID {pod} runs on {node}")
         if done.code not in {0, _NO_POD}:

@@ -42,14 +42,17 @@ def preflight(engine: str = "") -> list[Prerequisite]:
     store = info.get("store") or {}
     root = info.get("DockerRootDir") or store.get("graphRoot") or ""
     version = str(info.get("CgroupVersion") or (info.get("host") or {}).get("cgroupVersion") or "").removeprefix("v")
-    return [*needs, *_rootless(info, version), *_disk(root), *_inotify(), *_cgroup(version)]
+    needs += [*_rootless(info, version), *_disk(root), *_inotify()]
+    if version:
+        remedy = "use cgroup v2, or a node image whose kubelet has failCgroupV1: false (Kubernetes 1.35 and later)"
+        needs.append(Prerequisite("cgroup version", version != "1", version, remedy, needed=False))
+    return needs
 
 
 def require_prerequisites(engine: str = "") -> list[Prerequisite]:
     """Raises `EnvironmentFailure` with all unmet requirements; returns the warnings."""
     needs = preflight(engine)
-    missing = [need for need in needs if need.needed and not need.ok]
-    if missing:
+    if missing := [need for need in needs if need.needed and not need.ok]:
         problem = "kind cannot be used here: " + "; ".join(f"{need.what}: {need.detail}" for need in missing)
         raise EnvironmentFailure(problem, remedy="; ".join(need.remedy for need in missing))
     return [need for need in needs if not need.ok]
@@ -108,10 +111,3 @@ def _inotify(folder: Path = _INOTIFY_FOLDER) -> list[Prerequisite]:
         remedy = commands.command("sysctl -w fs.inotify.{}={}", name, minimum)
         needs.append(Prerequisite(f"fs.inotify.{name}", value >= minimum, str(value), remedy, needed=False))
     return needs
-
-
-def _cgroup(version: str) -> list[Prerequisite]:
-    if not version:
-        return []
-    remedy = "use cgroup v2, or a node image whose kubelet has failCgroupV1: false (Kubernetes 1.35 and later)"
-    return [Prerequisite("cgroup version", version != "1", version, remedy, needed=False)]

@@ -78,7 +78,7 @@ class KindProvider(Provider):
         warnings = require_prerequisites(options.engine)
         engine = Engine.find(options.engine)
         if request.argument:
-            return self._adopt(request, options, engine, request.argument)
+            return self._adopt(request, engine, request.argument)
         for need in warnings:
             request.progress(f"note: {need.what} is {need.detail} ({need.remedy})")
         return self._make(request, options, engine, warnings)
@@ -89,13 +89,14 @@ class KindProvider(Provider):
         Raises `EnvironmentFailure` when containers remain.
         """
         folder = Path(state.place)
-        mark = _mark(folder)
+        mark = None  # which cluster was, or was about to be, made in this folder
+        with contextlib.suppress(OSError, ValueError):  # the write did not complete, so nothing was created yet
+            mark = json.loads((folder / MARK_FILE).read_text())
         if state.made and mark:
-            engine = Engine(mark["engine"])
             half = not (folder / STATE_FILE).exists()
             if half:
                 _end_kind_processes(folder, mark["cluster"])
-            _remove(Kind(engine), mark["cluster"], folder / "kubeconfig", half=half)
+            _remove(Kind(Engine(mark["engine"])), mark["cluster"], folder / "kubeconfig", half=half)
         for file in (folder / "kubeconfig", folder / "kubeconfig.lock", folder / MARK_FILE, folder / STATE_FILE):
             file.unlink(missing_ok=True)
 
@@ -176,18 +177,14 @@ class KindProvider(Provider):
         """The images of the engine, and those on the nodes."""
         return Images(Kind(_engine(state)), _cluster(state))
 
-    # --- a cluster that is there ---------------------------------------------------------------------------------
-
-    def _adopt(self, request: Request, options: KindOptions, engine: Engine, cluster: str) -> ClusterState:
+    def _adopt(self, request: Request, engine: Engine, cluster: str) -> ClusterState:
         if cluster not in engine.clusters():
             raise UsageError(f"{engine.name} has no such kind cluster", value=cluster, allowed=engine.clusters())
         request.progress(f"using the kind cluster {cluster}")
         path = request.place / "kubeconfig"
         path.touch(mode=0o600)
         path.write_text(Kind(engine).kubeconfig(cluster))
-        return self._state(request, options, engine, cluster, made=False, timings={})
-
-    # --- a new one -----------------------------------------------------------------------------------------------
+        return self._state(request, engine, cluster, made=False, timings={})
 
     def _make(
         self, request: Request, options: KindOptions, engine: Engine, warnings: list[Prerequisite]
@@ -198,29 +195,26 @@ class KindProvider(Provider):
         config = request.place / "kind.yaml"
         config.write_text(manifests.read(Path(options.config)) if options.config else options.configuration())
         request.journal.intent("kind", cluster=request.name, place=str(request.place), name=cluster)
-        _write_mark(request.place, cluster, engine.name)
+        files.write(request.place / MARK_FILE, json.dumps({"cluster": cluster, "engine": engine.name}), durable=True)
         try:
             timings = self._bring_up(request, options, kind, cluster, deadline)
-            state = self._state(request, options, engine, cluster, made=True, timings=timings)
+            return self._state(request, engine, cluster, made=True, timings=timings)
         except BaseException as error:
             is_ours = isinstance(error, K8shaError)
             if is_ours and not isinstance(error, command.Interrupted):
                 logs.export(kind, timeout=_EXPORT)
             tails = logs.tails() if is_ours else {}
+            failed = f"the cluster {request.name} did not start"
             if remains := self._clear(request.place, kind, cluster):
-                problem = f"the cluster {request.name} did not start: {error}; and {remains.problem}"
+                problem = f"{failed}: {error}; and {remains.problem}"
                 raise StartFailed(problem, logs=tails, remedy=remains.remedy, left=True) from error
             if isinstance(error, ProgramFailed) and (cause := command.pull_failure(str(error))):
-                problem = f"the cluster {request.name} did not start: {cause}"
                 remedy = f"name a node image that the engine has or can pull: {request.name}=kind,image=IMAGE"
-                raise StartFailed(problem, logs=tails, remedy=remedy) from error
+                raise StartFailed(f"{failed}: {cause}", logs=tails, remedy=remedy) from error
             if isinstance(error, (ProgramFailed, WaitTimeout)):
-                problem = f"the cluster {request.name} did not start: {error}"
-                raise StartFailed(
-                    problem, logs=tails, remedy=start_remedy(str(error), tails.values(), warnings)
-                ) from error
+                remedy = start_remedy(str(error), tails.values(), warnings)
+                raise StartFailed(f"{failed}: {error}", logs=tails, remedy=remedy) from error
             raise
-        return state
 
     @staticmethod
     def _clear(folder: Path, kind: Kind, cluster: str) -> EnvironmentFailure | None:
@@ -238,18 +232,12 @@ class KindProvider(Provider):
     ) -> dict[str, float]:
         nodes = "nodes" if options.nodes > 1 else "node"
         count = "from a file" if options.config else f"with {options.nodes} {nodes}"
-        kubeconfig = request.place / "kubeconfig"
+        kubeconfig, config = request.place / "kubeconfig", request.place / "kind.yaml"
         for attempt in range(1, _TRIES + 1):
             request.progress(f"creating a kind cluster {count}" + (" (again)" if attempt > 1 else ""))
             try:
-                kind.create(
-                    cluster,
-                    kubeconfig=kubeconfig,
-                    config=request.place / "kind.yaml",
-                    image=node_image.chosen(kind.engine, options),
-                    log=Logs(request.place, cluster).created,
-                    timeout=deadline.left,
-                )
+                image, log = node_image.chosen(kind.engine, options), Logs(request.place, cluster).created
+                kind.create(cluster, kubeconfig=kubeconfig, config=config, image=image, log=log, timeout=deadline.left)
                 break
             except ProgramFailed as error:
                 if attempt == _TRIES or not any(race in str(error) for race in _RACES):
@@ -284,14 +272,7 @@ class KindProvider(Provider):
         return {**timings, "ready": round(deadline.spent, 3)}
 
     def _state(
-        self,
-        request: Request,
-        options: KindOptions,
-        engine: Engine,
-        cluster: str,
-        *,
-        made: bool,
-        timings: dict[str, float],
+        self, request: Request, engine: Engine, cluster: str, *, made: bool, timings: dict[str, float]
     ) -> ClusterState:
         from pytest_k8sha.clusters.kube import kubeconfig
 
@@ -305,7 +286,7 @@ class KindProvider(Provider):
             context=context.name,
             made=made,
             ceiling=Impact.DISRUPT if made else Impact.OBSERVE,
-            options=options.model_dump(mode="json"),
+            options=request.options.model_dump(mode="json"),
             details={
                 "cluster": cluster,
                 "engine": engine.name,
@@ -371,19 +352,6 @@ def _engine(state: ClusterState) -> Engine:
     return Engine(str(state.details["engine"]))
 
 
-def _write_mark(folder: Path, cluster: str, engine: str) -> None:
-    files.write(folder / MARK_FILE, json.dumps({"cluster": cluster, "engine": engine}), durable=True)
-
-
-def _mark(folder: Path) -> dict[str, Any] | None:
-    """Which cluster was, or was about to be, made in this folder; None when none was."""
-    try:
-        mark: dict[str, Any] = json.loads((folder / MARK_FILE).read_text())
-    except (OSError, ValueError):
-        return None  # the write did not complete, so nothing was created yet
-    return mark
-
-
 def _end_kind_processes(folder: Path, cluster: str) -> None:
     """Stops processes that were creating a cluster when their owner was killed: on some systems they survive."""
     for stray in processes.processes_by_path(folder, programs=[command.KIND]):
@@ -398,8 +366,6 @@ def _remove(kind: Kind, cluster: str, kubeconfig: Path, *, half: bool) -> None:
     for _ in range(_DELETE_TRIES):
         if not kind.engine.names(cluster):
             break
-        try:
+        with contextlib.suppress(EnvironmentFailure):  # what it left is removed below, and what remains is reported
             kind.delete(cluster, kubeconfig=kubeconfig)
-        except EnvironmentFailure:
-            continue  # what it left is removed below, and what remains then is reported
     kind.engine.remove(cluster, settle=half)

@@ -25,6 +25,5 @@ def connect(engine: str, first: Sequence[Object], second: Sequence[Object]) -> N
             raise UsageError(problem, value=node["spec"]["podCIDR"], remedy=remedy)
     for node, peer in (*product(first, second), *product(second, first)):
         gateway = next(entry["address"] for entry in peer["status"]["addresses"] if entry["type"] == "InternalIP")
-        Engine(engine).execute(
-            node["metadata"]["name"], "ip", "route", "replace", peer["spec"]["podCIDR"], "via", gateway
-        )
+        route = ("ip", "route", "replace", peer["spec"]["podCIDR"], "via", gateway)
+        Engine(engine).execute(node["metadata"]["name"], *route)

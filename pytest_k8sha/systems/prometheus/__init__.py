@@ -14,6 +14,7 @@ from pytest_k8sha.extension import (
 GROUP = "monitoring.coreos.com"
 
 _RESOURCES = ["podmonitors", "prometheusagents", "prometheuses", "prometheusrules", "servicemonitors", "thanosrulers"]
+_CONFIGURATION_KINDS = ("ServiceMonitor", "PodMonitor", "Probe", "PrometheusRule")
 
 SYSTEM = System(
     "Prometheus",
@@ -21,28 +22,12 @@ SYSTEM = System(
     reads=[ReadRule(GROUP, _RESOURCES, ["availability"]), ReadRule(GROUP, ["prometheusrules"], ["failover"])],
     provides=[
         AddOn(
-            readiness_rules=[
-                ReadinessRule(
-                    "monitoring.coreos.com",
-                    ["ServiceMonitor", "PodMonitor", "Probe", "PrometheusRule", "AlertmanagerConfig"],
-                )
-            ],
+            readiness_rules=[ReadinessRule(GROUP, [*_CONFIGURATION_KINDS, "AlertmanagerConfig"])],
             singleton_programs=[SingletonProgram("kube-state-metrics")],  # each replica exports every series
         ),
         Lazy("Check", ".checks:CHECKS"),
         LintSupport(
-            passive_resources=[
-                PassiveResources(
-                    kinds=(
-                        "ServiceMonitor",
-                        "PodMonitor",
-                        "Probe",
-                        "PrometheusRule",
-                        "ScrapeConfig",
-                        "AlertmanagerConfig",
-                    )
-                )
-            ],
+            passive_resources=[PassiveResources(kinds=(*_CONFIGURATION_KINDS, "ScrapeConfig", "AlertmanagerConfig"))],
             config_formats=Lazy.part(".config_formats:CONFIG_FORMATS"),
         ),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

@@ -75,8 +75,10 @@ class Analysis:
             return Series()
         series = next((argument for argument in arguments if not argument.is_scalar), _NO_LABELS)
         if name in RATES:
-            self._check_counter(name, promql.unwrap(node.args[0]))
-            series = replace(series, is_conditional=series.is_conditional and not _is_range(node.args[0]))
+            argument = promql.unwrap(node.args[0])
+            self._check_counter(name, argument)
+            if isinstance(argument, ast.MatrixSelector):  # unlike a subquery, a plain range filters no samples
+                series = replace(series, is_conditional=False)
         elif name == "histogram_quantile":
             self._check_histogram(node, *arguments)
         elif name in {"label_replace", "label_join"}:
@@ -95,9 +97,8 @@ class Analysis:
 
     def _check_cgroups(self, node: ast.AggregateExpr, series: Series) -> None:
         """The kubelet has a series for each container, and one without a container for the whole pod."""
-        if str(node.op) != "sum" or any(
-            isinstance(n, (ast.BinaryExpr, ast.AggregateExpr)) for n in promql.walk(node.expr)
-        ):
+        is_compound = any(isinstance(n, (ast.BinaryExpr, ast.AggregateExpr)) for n in promql.walk(node.expr))
+        if str(node.op) != "sum" or is_compound:
             return
         for selector in promql.selectors(node.expr):
             name, result = promql.metric_name(selector), _aggregate(node, series)
@@ -185,9 +186,8 @@ class Analysis:
 
         on_labels = frozenset(labels if is_on else ()) - {"__name__"}
         self._check_partners(str(node.op), left.expecting(on_labels), right.expecting(on_labels), is_compared)
-        many_side, one_side = (
-            (right, left) if modifier and modifier.card == ast.VectorMatchCardinality.OneToMany else (left, right)
-        )
+        is_one_to_many = modifier and modifier.card == ast.VectorMatchCardinality.OneToMany
+        many_side, one_side = (right, left) if is_one_to_many else (left, right)
         if modifier and modifier.group_labels is not None and str(node.op) not in {"and", "unless"}:
             result = many_side.setting(modifier.group_labels).dropping(filter(one_side.lacks, modifier.group_labels))
         else:
@@ -235,11 +235,6 @@ def _state_labels(node: ast.Expr) -> set[str]:
     selector = promql.unwrap(node)
     metric = exporters.describe(promql.metric_name(selector)) if isinstance(selector, ast.VectorSelector) else None
     return set(metric.values) if metric and metric.high == 1 else set()
-
-
-def _is_range(node: ast.Expr) -> bool:
-    """Whether it is a plain range of samples, as opposed to a subquery, which may filter them."""
-    return isinstance(promql.unwrap(node), ast.MatrixSelector)
 
 
 def _absent(argument: ast.Expr) -> Series:

@@ -29,9 +29,7 @@ _TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {
 def types_by_part() -> dict[str, dict[str, str]]:
     """The type of each field, by the name of the part that has it."""
     parts = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
-    return {
-        part: {name: type_ for type_, names in types.items() for name in names.split()} for part, types in parts.items()
-    }
+    return {part: {n: kind for kind, names in types.items() for n in names.split()} for part, types in parts.items()}
 
 
 def mappings(parent: Any, key: str) -> list[tuple[int, Object]]:

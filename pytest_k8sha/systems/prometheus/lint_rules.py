@@ -14,18 +14,7 @@ if TYPE_CHECKING:
 _KINDS = ("Prometheus", "ThanosRuler", "PrometheusRule", "ServiceMonitor", "PodMonitor")
 
 
-@lint_rule(
-    mistakes.INVALID_RULE,
-    mistakes.NEVER,
-    mistakes.ALWAYS,
-    mistakes.UNRELIABLE,
-    mistakes.EMPTY_LABEL,
-    mistakes.INVALID_CONFIGURATION,
-    mistakes.WRONG_DATA,
-    mistakes.UNUSED,
-    mistakes.NOT_ANALYZED,
-    kinds=[(GROUP, kind) for kind in _KINDS],
-)
+@lint_rule(*mistakes.OF_RULES, *mistakes.OF_CONFIGURATION, mistakes.NOT_ANALYZED, kinds=[(GROUP, k) for k in _KINDS])
 def _mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     from pytest_k8sha.systems.prometheus import operator_rules as rules  # loads the PromQL parser
 

@@ -70,3 +70,6 @@ NOT_ANALYZED = Rule(
     "No rule was applied to it.",
     "check it with promtool check rules",
 )
+
+OF_RULES = (INVALID_RULE, NEVER, ALWAYS, UNRELIABLE, EMPTY_LABEL)
+OF_CONFIGURATION = (INVALID_CONFIGURATION, WRONG_DATA, UNUSED)

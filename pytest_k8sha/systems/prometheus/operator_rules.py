@@ -112,9 +112,8 @@ def monitor_mistakes(monitor: Object, scope: Scope) -> Iterator[Finding]:
     for index, endpoint in mappings(spec, key):
         location, port = at / key / index, endpoint.get("port")
         yield from fields.check(endpoint, f"{kind} endpoint", location, INVALID_CONFIGURATION)
-        yield from scrape_rules.timeout(
-            endpoint.get("interval"), endpoint.get("scrapeTimeout"), location / "scrapeTimeout"
-        )
+        interval = endpoint.get("interval")
+        yield from scrape_rules.timeout(interval, endpoint.get("scrapeTimeout"), location / "scrapeTimeout")
         for name in ("relabelings", "metricRelabelings"):
             for number, step in mappings(endpoint, name):
                 yield from scrape_rules.relabeling(step, "targetLabel", location / name / number)

@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import redact_text
 from pytest_k8sha.systems.prometheus import exporters, promql
 from pytest_k8sha.systems.prometheus.mistakes import NEVER, UNRELIABLE
@@ -53,9 +54,7 @@ def mistakes_of(selector: VectorSelector, recorded: Collection[str], at: FieldPa
     metric = None if name in recorded else exporters.describe(name)
     if name not in recorded and (missing := exporters.not_exported(name)):
         yield NEVER.failed("metric-not-exported", at, f"{name} selects nothing: {missing[0]}", missing[1], "warning")
-    by_label: dict[str, set[tuple[str, str]]] = {}
-    for label, operator, value in matchers:
-        by_label.setdefault(label, set()).add((operator, value))
+    by_label = grouped((label, (operator, value)) for label, operator, value in set(matchers))
     for label, operator, value in dict.fromkeys(matchers):
         shown = redact_text(value, "path") if "://" in value else value  # the instance of a probed endpoint
         text = f'{label}{operator}"{shown}"'

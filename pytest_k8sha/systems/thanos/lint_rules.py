@@ -89,9 +89,8 @@ def _query(container: Container, flags: list[Setting], at: FieldPath) -> Iterato
         if container.version >= REMOVED_IN:
             yield DOES_NOT_START.failed("removed-flag", removed.at, message, remedy)
         elif container.version >= (0, 24) or not container.version:  # older versions lack the replacement
-            yield DOES_NOT_START.failed(
-                "removed-flag", removed.at, f"{message}: an upgrade will fail", remedy, "warning"
-            )
+            message += ": an upgrade will fail"
+            yield DOES_NOT_START.failed("removed-flag", removed.at, message, remedy, "warning")
     endpoints = [flag for flag in flags if flag.name in {"store", "store-strict", "endpoint", "endpoint-strict"}]
     if not endpoints and not any(name.startswith(("endpoint-group", "endpoint.sd", "store.sd-f")) for name in names):
         yield INCOMPLETE.failed("no-endpoints", at, "it has no endpoint, so every query is empty", "add --endpoint")
@@ -144,9 +143,8 @@ def _labels_per_pod(container: Container) -> set[str]:
         if is_router or not re.search(r"--receive\.replication-factor[= ][2-9]", arguments):
             return set()
     variables = [n for n, v in container.env.items() if value_at(v, "valueFrom.fieldRef.fieldPath") == "metadata.name"]
-    return {
-        f.value.partition("=")[0] for f in flags if f.name == "label" and any(f"$({n})" in f.value for n in variables)
-    }
+    labels = [flag.value for flag in flags if flag.name == "label"]
+    return {label.partition("=")[0] for label in labels if any(f"$({name})" in label for name in variables)}
 
 
 def _seconds(period: str) -> float:

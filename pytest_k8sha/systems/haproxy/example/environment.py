@@ -88,7 +88,7 @@ class ExampleEnvironment:
             token = self._folder / "token"
             token.touch(mode=0o600)
             token.write_text(nonce("token"))
-            plan = _plan(names, member_ports, {n: ends[f"to {n}"][0] for n in names}, (users, control, fault_port))
+            plan = _plan(member_ports, {n: ends[f"to {n}"][0] for n in names}, (users, control, fault_port))
             at = {"hand": f"http://127.0.0.1:{fault_port}", "control": f"http://127.0.0.1:{control}"}
             for file, patches in self._patches.items():
                 changed = reduce(merge, (manifests.fill(patch, at) for patch in patches), plan)
@@ -96,11 +96,11 @@ class ExampleEnvironment:
             server = Server(f"127.0.0.1:{fault_port}", self._answer, threads=4)
             stack.callback(server.server_close)
             stack.callback(server.shutdown)
-            _serve(server)
-            for name, cluster in self._clusters.items():
+            threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True).start()
+            for name in names:
                 peers = {_other(names, name): f"http://127.0.0.1:{ends[f'copies of {name}'][0]}"}
                 arbiter = f"http://127.0.0.1:{ends[f'from {name}'][0]}"
-                self._start(stack, name, cluster, f"127.0.0.1:{member_ports[name]}", arbiter, peers, token.read_text())
+                self._start(stack, name, f"127.0.0.1:{member_ports[name]}", arbiter, peers, token.read_text())
             self._gate(stack)
             self._stack = stack.pop_all()
         return self
@@ -108,24 +108,15 @@ class ExampleEnvironment:
     def __exit__(self, *_: object) -> None:
         self._stack.close()
 
-    def _start(
-        self,
-        stack: ExitStack,
-        name: str,
-        cluster: Cluster,
-        listen: str,
-        arbiter: str,
-        peers: dict[str, str],
-        token: str,
-    ) -> None:
+    def _start(self, stack: ExitStack, name: str, listen: str, arbiter: str, peers: dict[str, str], token: str) -> None:
+        cluster = self._clusters[name]
         namespace = cluster.create_namespace("k8sha-example")
         stack.callback(self._delete_namespace, cluster, namespace)
-        state = cluster.state
         settings = Member(
             member=name,
             listen=listen,
-            kubeconfig=state.kubeconfig,
-            context=state.context,
+            kubeconfig=cluster.state.kubeconfig,
+            context=cluster.state.context,
             private=str(cluster.private),
             namespace=namespace,
             run=cluster.run.id,
@@ -157,9 +148,8 @@ class ExampleEnvironment:
         eventually(ready, what=goal, timeout=_START_TIMEOUT, accept=lambda status: status is not None and status.ready)
         first = next(iter(self._clusters))
         if gate_client.status().active != first:  # its process started later than that of the other member
-            eventually(
-                lambda: gate_client.switch(first), what=f"{first} serves", timeout=_START_TIMEOUT, accept=lambda _: True
-            )
+            goal = f"{first} serves"
+            eventually(lambda: gate_client.switch(first), what=goal, timeout=_START_TIMEOUT, accept=lambda _: True)
 
     def _run(self, stack: ExitStack, name: str, argv: list[str]) -> processes.Program:
         package = Path(__file__).parents[4]
@@ -201,13 +191,7 @@ def _other(names: list[str], name: str) -> str:
     return next(other for other in names if other != name)
 
 
-def _serve(server: Server) -> None:
-    threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True).start()
-
-
-def _plan(
-    names: list[str], member_ports: Mapping[str, int], reached: Mapping[str, int], at: tuple[int, int, int]
-) -> dict[str, Any]:
+def _plan(member_ports: Mapping[str, int], reached: Mapping[str, int], at: tuple[int, int, int]) -> dict[str, Any]:
     """The failover plan, as a user would write it."""
     users, control, fault_port = at
 
@@ -216,7 +200,7 @@ def _plan(
         return {"lose": f"{url}?is=lost", "restore": f"{url}?is=there", "shows": shows}
 
     members = {}
-    for priority, name in enumerate(names, 1):
+    for priority, name in enumerate(member_ports, 1):
         direct, inside = f"http://127.0.0.1:{member_ports[name]}", f"http://127.0.0.1:{reached[name]}"
         members[name] = {
             "priority": priority,
