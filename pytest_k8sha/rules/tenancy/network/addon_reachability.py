@@ -185,7 +185,7 @@ class AddonReachability:
         rules: dict[object, dict[AllowRule, None]] = {}
         doubts: dict[PortRange, list[str]] = {}
         reached: set[PortRange] = set()
-        segments = _segments(path, visitors)
+        segments = ranges(PortRange(a.protocol, a.start, a.end) for a in _atoms(path, visitors) if isinstance(a, Ports))
         for (own_path, is_visitor), names in self._sources(path, source, namespace, visitors):
             for port in segments if names else [port for port in segments if port not in reached]:
                 at_port = pod_facts.of_port(port.protocol, port.start)
@@ -261,19 +261,12 @@ def _answer(condition: Condition) -> Answer:
 
 def _visitors(target: TenantPods) -> Condition:
     """Returns when a connection is that of a declared visitor."""
-    return any_of(
-        all_of(
-            [
-                Ports(TCP, visitor.port, visitor.port),
-                *(Comparison(Variable("source", "label", k), "in", (v,)) for k, v in visitor.labels.items()),
-                *(
-                    Comparison(Variable("source", "namespace label", k), "in", (v,))
-                    for k, v in visitor.namespace.items()
-                ),
-            ]
-        )
-        for visitor in target.visitors
-    )
+    alternatives = []
+    for visitor in target.visitors:
+        pod = [Comparison(Variable("source", "label", k), "in", (v,)) for k, v in visitor.labels.items()]
+        space = [Comparison(Variable("source", "namespace label", k), "in", (v,)) for k, v in visitor.namespace.items()]
+        alternatives.append(all_of([Ports(TCP, visitor.port, visitor.port), *pod, *space]))
+    return any_of(alternatives)
 
 
 def _atoms(path: Path, visitors: Condition) -> list[Condition]:
@@ -282,17 +275,11 @@ def _atoms(path: Path, visitors: Condition) -> list[Condition]:
     return [*dict.fromkeys(atom for each in (*conditions, *(step.when for step in steps)) for atom in atoms(each))]
 
 
-def _segments(path: Path, visitors: Condition) -> list[PortRange]:
-    return ranges(PortRange(a.protocol, a.start, a.end) for a in _atoms(path, visitors) if isinstance(a, Ports))
-
-
 def _new_pod(namespace: Namespace, values: Witness) -> str:
     traits = []
     for attribute, title in (("label", "the label"), ("account label", "a service account with the label")):
-        labels = sorted(
-            f"{v.key}={value}" for v, value in values.items() if v.attribute == attribute and value is not None
-        )
-        traits += [f"with {title} {', '.join(labels)}"] if labels else []
+        labels = [f"{v.key}={value}" for v, value in values.items() if v.attribute == attribute and value is not None]
+        traits += [f"with {title} {', '.join(sorted(labels))}"] if labels else []
     for variable, value in values.items():
         if variable.attribute == "account" and value != "default":
             traits.append(f"with the service account {value}")

@@ -211,14 +211,10 @@ def evaluate(
     policies: Iterable[Policy], admin: Iterable[AdminPolicy], src: Place, dst: Place, protocol: str, port: int
 ) -> Decision:
     """As `pytest_k8sha.rules.tenancy.network.evaluate.evaluate`, with the administrator's policies."""
-    exempt = exemption(src, dst)
-    if exempt:
+    if exempt := exemption(src, dst):
         return Decision(allowed=True, why=(exempt,))
-    plain, admin_policies = list(policies), list(admin)
-    sides = [
-        side(plain, admin_policies, "Egress", src, dst, protocol, port),
-        side(plain, admin_policies, "Ingress", src, dst, protocol, port),
-    ]
+    plain, tiers = list(policies), list(admin)
+    sides = [side(plain, tiers, direction, src, dst, protocol, port) for direction in reversed(DIRECTIONS)]
     deciding = [why for allowed, why in sides if not allowed] or [why for _, why in sides]
     return Decision(allowed=all(allowed for allowed, _ in sides), why=tuple(deciding))
 

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Self
 from urllib.parse import quote
@@ -22,6 +21,7 @@ from pytest_k8sha.clusters.kube.forward import ERRORS, LANES, Forward
 from pytest_k8sha.clusters.kube.http_response import length, read
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, TransportError
+from pytest_k8sha.core.wait import parallel_map
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
@@ -146,8 +146,8 @@ class Agent:
         chunks = [paths[i : i + LANES] for i in range(0, len(paths), LANES)]
         if len(chunks) == 1:
             return self._chunk(chunks[0], timeout)
-        with ThreadPoolExecutor(max_workers=max(1, len(chunks))) as pool:
-            return [lane for lanes in pool.map(lambda chunk: self._chunk(chunk, timeout), chunks) for lane in lanes]
+        results = parallel_map(lambda chunk: self._chunk(chunk, timeout), chunks, workers=max(1, len(chunks)))
+        return [lane for lanes in results for lane in lanes]
 
     def _chunk(self, paths: Sequence[str], timeout: float) -> list[Lane]:
         try:

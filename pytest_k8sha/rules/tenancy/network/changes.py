@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
@@ -105,10 +106,7 @@ class NetworkChanges:
                 )
             except WaitTimeout:
                 return [Step(ADDRESSES, timeout, self._not_started(pods, timeout))]
-
-            def look() -> Answers:
-                return self._look(pods)
-
+            look = partial(self._look, pods)
             steps = [await_answers(ADDRESSES, look, denied=False, start=start, timeout=timeout)]
             if not steps[-1].problem:
                 start = clock.now()

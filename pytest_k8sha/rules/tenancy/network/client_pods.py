@@ -34,7 +34,6 @@ class ClientPod:
 
     def await_running(self) -> None:
         """Raises `NotEvaluated` when the image cannot start, and `WaitTimeout`."""
-
         helper_pods.wait_for(
             self.tenant.cluster,
             [helper_pods.reference(self.name, self.namespace)],
@@ -70,11 +69,8 @@ def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
     """Creates a probe with the labels that every pod of the tenant has. The guard treats only this pod as the run's
     own; the rest of the namespace stays protected. Raises `UsageError` without the owner's consent, and `ApiError`."""
     if not are_allowed(tenant) or namespace not in tenant.namespaces:
-        raise UsageError(
-            f"{tenant} does not allow probe pods in this namespace",
-            value=namespace,
-            remedy="set allowProbes: true for it",
-        )
+        remedy = "set allowProbes: true for it"
+        raise UsageError(f"{tenant} does not allow probe pods in this namespace", value=namespace, remedy=remedy)
     cluster, name = tenant.cluster, nonce("k8sha-probe")
     size = {"cpu": "200m", "memory": "128Mi"}
     container = {

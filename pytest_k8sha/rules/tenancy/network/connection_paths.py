@@ -88,10 +88,9 @@ class Path(NamedTuple):
     def allowing(self, values: Witness, port: PortRange) -> list[Step]:
         """Returns the step of each stage that allows a connection, which must be certain to pass."""
         at_port = on_network = pod_facts.of_port(port.protocol, port.start)
-        if (
-            self.tunnel
-            and witness.substitute(assign(self._deliveries()[0], at_port), values, others_absent=True) is not True
-        ):
-            on_network = pod_facts.of_port(TCP, self.tunnel.port)
+        if self.tunnel:
+            direct = assign(self._deliveries()[0], at_port)
+            if witness.substitute(direct, values, others_absent=True) is not True:
+                on_network = pod_facts.of_port(TCP, self.tunnel.port)
         network = [stage.allowing(values, on_network) for stage in (self.egress, self.ingress)]
         return [*network, *(stage.allowing(values, at_port) for stage in self.proxies)]

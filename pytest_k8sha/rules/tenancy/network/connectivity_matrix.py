@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
+from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.tenancy.network import admin as above
@@ -77,8 +78,7 @@ class Ask(StrEnum):
 
 @dataclass(frozen=True)
 class Cell:
-    """One connection. The probe connects to ``host`` and ``port``. ``ends`` are the possible backends, with their
-    ports."""
+    """One connection. The probe connects to ``host`` and ``port``. ``ends`` are the possible backends and ports."""
 
     source: Pod
     route: Route
@@ -109,8 +109,7 @@ class Cell:
 
 @dataclass(frozen=True)
 class ProbeResult:
-    """One observation. ``latency`` is the response time in seconds; ``source_ip`` is the client IP that the server
-    saw."""
+    """One observation. ``latency`` is the response time in seconds; ``source_ip`` the client IP that the server saw."""
 
     outcome: Outcome
     detail: str = ""
@@ -150,84 +149,59 @@ def cells(
 ) -> list[Cell]:
     """Returns the connections from every source to every listener, on all its ports and routes. ``nodes`` are used for
     node ports."""
-    matrix: list[Cell] = []
-    for source in sources:
-        for listener in listeners:
-            for protocol, port in listener.ports:
-                matrix += _direct(source, listener, protocol, port, routes)
-                for service in listener.services:
-                    matrix += _service_cells(source, listener, service, (protocol, port), (routes, nodes, domain))
-    return matrix
+    return [
+        Cell(source, route, protocol, host, port, ends, to.ask, to.what)
+        for source, to in product(sources, listeners)
+        for protocol, number in to.ports
+        for route, host, port, ends in _routes(to, protocol, number, nodes, domain)
+        if route in routes or route is Route.ADDRESS
+    ]
 
 
-def _direct(source: Pod, to: Listener, protocol: str, port: int, routes: Sequence[Route]) -> Iterator[Cell]:
-    is_pod = isinstance(to.place, Pod)
-    if is_pod and Route.POD_IP not in routes:
-        return
-    route = Route.POD_IP if is_pod else Route.ADDRESS
-    yield Cell(source, route, protocol, to.place.ip, port, ((to.place, port),), to.ask, to.what)
-
-
-def _service_cells(
-    source: Pod,
-    to: Listener,
-    service: Service,
-    end: tuple[str, int],
-    options: tuple[Sequence[Route], Sequence[Address], str],
-) -> Iterator[Cell]:
-    routes, nodes, domain = options
-    protocol, number = end
-    for entry in service.ports:
-        ends = service.backends(protocol, entry.port, [to.place] if isinstance(to.place, Pod) else [])
-        if entry.protocol != protocol or number not in {port for _, port in ends}:
-            continue
-        hosts = [
-            (Route.SERVICE_IP, service.cluster_ip, entry.port),
-            # The trailing dot bypasses the DNS search list, so there is only one query.
-            (Route.SERVICE_NAME, f"{service.name}.{service.namespace}.svc.{domain}.", entry.port),
-            *((Route.NODE_PORT, node.ip, entry.node_port) for node in nodes if entry.node_port),
-        ]
-        for route, host, port in hosts:
-            if route in routes:
-                yield Cell(source, route, protocol, host, port, tuple(ends), to.ask, to.what)
+def _routes(
+    to: Listener, protocol: str, number: int, nodes: Sequence[Address], domain: str
+) -> Iterator[tuple[Route, str, int, tuple[tuple[Place, int], ...]]]:
+    """Yields each route to one port of a listener, with the host and port to connect to, and the backends."""
+    pods = [to.place] if isinstance(to.place, Pod) else []
+    yield Route.POD_IP if pods else Route.ADDRESS, to.place.ip, number, ((to.place, number),)
+    for service in to.services:
+        for entry in service.ports:
+            ends = tuple(service.backends(protocol, entry.port, pods))
+            if entry.protocol == protocol and number in {port for _, port in ends}:
+                yield Route.SERVICE_IP, service.cluster_ip, entry.port, ends
+                # The trailing dot bypasses the DNS search list, so there is only one query.
+                yield Route.SERVICE_NAME, f"{service.name}.{service.namespace}.svc.{domain}.", entry.port, ends
+                yield from ((Route.NODE_PORT, node.ip, entry.node_port, ends) for node in nodes if entry.node_port)
 
 
 def expect(policies: Sequence[Policy], admin: Sequence[AdminPolicy], cell: Cell, nodes: Sequence[Address]) -> Promise:
     """Returns what the policies specify for a connection. A Service address is translated to a backend before policies
     apply. For a node port, the API does not define whether policies see the node or the backend, or whether the source
     address is preserved, so there is an expectation only if all variants agree."""
-    promises = [_expect_end(policies, admin, cell, end, port, nodes) for end, port in cell.ends]
-    if len({p.expected for p in promises}) == 1:
-        return promises[0]
-    return Promise(Expected.UNDEFINED, ("the backends differ", *(w for p in promises for w in p.why)))
-
-
-def _expect_end(
-    policies: Sequence[Policy],
-    admin: Sequence[AdminPolicy],
-    cell: Cell,
-    end: Place,
-    port: int,
-    nodes: Sequence[Address],
-) -> Promise:
-    if cell.route is not Route.NODE_PORT:
-        decision = above.evaluate(policies, admin, cell.source, end, cell.protocol, port)
-        return Promise(Expected.OPEN if decision else Expected.BLOCKED, decision.why)
-    entry_node = next((node for node in nodes if node.ip == cell.host), Address(cell.host))
 
     def side(direction: Direction, source: Place, target: Place, number: int) -> tuple[bool, str]:
         if exempt := exemption(source, target):
             return True, exempt
         return above.side(policies, admin, direction, source, target, cell.protocol, number)
 
-    egress = [side("Egress", cell.source, end, port), side("Egress", cell.source, entry_node, cell.port)]
-    ingress = [side("Ingress", cell.source, end, port), *(side("Ingress", node, end, port) for node in nodes)]
-    why = tuple(dict.fromkeys(reason for _, reason in (*egress, *ingress)))
-    if all(allowed for allowed, _ in (*egress, *ingress)):
-        return Promise(Expected.OPEN, why)
-    if not any(allowed for allowed, _ in egress) or not any(allowed for allowed, _ in ingress):
-        return Promise(Expected.BLOCKED, why)
-    return Promise(Expected.UNDEFINED, ("node ports: the API does not say whose address policies see", *why))
+    def at_backend(end: Place, port: int) -> Promise:
+        if cell.route is not Route.NODE_PORT:
+            decision = above.evaluate(policies, admin, cell.source, end, cell.protocol, port)
+            return Promise(Expected.OPEN if decision else Expected.BLOCKED, decision.why)
+        entry_node = next((node for node in nodes if node.ip == cell.host), Address(cell.host))
+        egress = [side("Egress", cell.source, end, port), side("Egress", cell.source, entry_node, cell.port)]
+        ingress = [side("Ingress", cell.source, end, port), *(side("Ingress", node, end, port) for node in nodes)]
+        why = tuple(dict.fromkeys(reason for _, reason in (*egress, *ingress)))
+        if all(allowed for allowed, _ in (*egress, *ingress)):
+            return Promise(Expected.OPEN, why)
+        if not any(allowed for allowed, _ in egress) or not any(allowed for allowed, _ in ingress):
+            return Promise(Expected.BLOCKED, why)
+        return Promise(Expected.UNDEFINED, ("node ports: the API does not say whose address policies see", *why))
+
+    promises = [at_backend(end, port) for end, port in cell.ends]
+    if len({p.expected for p in promises}) == 1:
+        return promises[0]
+    return Promise(Expected.UNDEFINED, ("the backends differ", *(w for p in promises for w in p.why)))
 
 
 @dataclass
@@ -357,12 +331,8 @@ def holds(table: Table, cell: Cell, expected: Expected) -> bool | None:
 def enforcing_nodes(cell: Cell, promise: Promise) -> set[str]:
     """The nodes that must drop the packets of a blocked cell, by the direction that denies."""
     sides = {reason.split(":", 1)[0] for reason in promise.why}
-    nodes = set()
-    if "egress" in sides:
-        nodes.add(cell.source.node)
-    if "ingress" in sides:
-        nodes.add(cell.target.node)
-    return nodes - {""}
+    nodes = {"egress": cell.source.node, "ingress": cell.target.node}
+    return {node for side, node in nodes.items() if node and side in sides}
 
 
 def suspects(table: Table) -> list[str]:

@@ -109,11 +109,8 @@ def settle(
 def probe_timeout_after(observations: Mapping[Cell, ProbeResult]) -> float:
     """Returns the response timeout in seconds: three times the slowest immediate response among ``observations``,
     between `PROBE_TIMEOUT` and `LONGEST`."""
-    slowest = max(
-        (observation.latency or 0.0 for cell, observation in observations.items() if cell.ask is not Ask.SLOW),
-        default=0.0,
-    )
-    return min(max(PROBE_TIMEOUT, 3 * slowest), LONGEST)
+    latencies = (result.latency or 0.0 for cell, result in observations.items() if cell.ask is not Ask.SLOW)
+    return min(max(PROBE_TIMEOUT, 3 * max(latencies, default=0.0)), LONGEST)
 
 
 @dataclass(frozen=True)
@@ -194,7 +191,6 @@ def verdict(lanes: Sequence[Lane], towards: Expected, began: float, *, resent: b
     unchanged = [at for at, open_ in answers if open_ is not expect_open]
     lo = max(0.0, unchanged[-1]) if unchanged else 0.0
     after = [at for at, open_ in answers if open_ is expect_open and (at > lo or not unchanged)]
-    hi = after[0] if after else None
-    if hi is None:
-        lo = answers[-1][0] if answers else 0.0
-    return Enforced(lo, None if hi is None else max(hi, lo), len(answers))
+    if after:
+        return Enforced(lo, max(after[0], lo), len(answers))
+    return Enforced(answers[-1][0] if answers else 0.0, None, len(answers))

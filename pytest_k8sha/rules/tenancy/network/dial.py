@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import re
 import secrets
-from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, Lane, dial, dialled
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Outcome, ProbeResult, Route
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
@@ -60,20 +61,14 @@ class ConnectivityProber:
         began = clock.now()
         nonces = {cell: f"n{secrets.token_hex(6)}" for cell in cells}
         by_source = grouped((cell.source, cell) for cell in cells)
-        lanes: dict[Cell, Lane] = {}
-        with ThreadPoolExecutor(max_workers=max(1, len(by_source))) as pool:
-            jobs = {
-                source: pool.submit(self._dial, source, source_cells, nonces, timeout)
-                for source, source_cells in by_source.items()
-            }
-            for source, job in jobs.items():
-                lanes.update(zip(by_source[source], job.result(), strict=True))
+
+        def probe(source: Pod) -> Iterable[tuple[Cell, Lane]]:
+            paths = [question(cell, nonces[cell]) for cell in by_source[source]]
+            return zip(by_source[source], Agent(self.client, source, self.control).batch(paths, timeout), strict=True)
+
+        lanes = dict(chain.from_iterable(parallel_map(probe, by_source, workers=max(1, len(by_source)))))
         observations = {cell: classify(cell, lanes[cell], nonces[cell]) for cell in cells}
         return self._with_logs(observations, nonces, began)
-
-    def _dial(self, source: Pod, cells: Sequence[Cell], nonces: Mapping[Cell, str], timeout: float) -> list[Lane]:
-        paths = [question(cell, nonces[cell]) for cell in cells]
-        return Agent(self.client, source, self.control).batch(paths, timeout)
 
     def _with_logs(
         self, observations: dict[Cell, ProbeResult], nonces: Mapping[Cell, str], began: float
@@ -84,21 +79,17 @@ class ConnectivityProber:
             if cell.route is Route.SERVICE_NAME and cell.source in without_dns and result.outcome is Outcome.BLOCKED:
                 # The resolver's timeout is longer than the batch's.
                 observations[cell] = ProbeResult(Outcome.NO_NAME, "timed out, and so did the DNS probe")
-        unanswered = [
-            c for c, s in observations.items() if s.outcome in {Outcome.BLOCKED, Outcome.REACHED} and c.ask is Ask.ECHO
-        ]
+        without_nonce = {Outcome.BLOCKED, Outcome.REACHED}
+        unanswered = [c for c, result in observations.items() if result.outcome in without_nonce and c.ask is Ask.ECHO]
         ends = {str(end) for cell in unanswered for end, _ in cell.ends}
         arrived, unread = self.logs([s for s in self.servers if str(s.pod) in ends], began)
         for cell in unanswered:
-            logged = arrived.get(nonces[cell])
-            if logged:
+            if logged := arrived.get(nonces[cell]):
                 detail = f"no answer with the nonce came back, but {logged[0]} logged it"
                 observations[cell] = ProbeResult(Outcome.REACHED, detail, None, logged[1], logged[0])
-            elif any(str(end) in unread for end, _ in cell.ends):
-                why = next(unread[str(end)] for end, _ in cell.ends if str(end) in unread)
-                observations[cell] = ProbeResult(
-                    Outcome.UNSEEN, f"no answer, and the server's log cannot be read: {why}"
-                )
+            elif errors := [unread[str(end)] for end, _ in cell.ends if str(end) in unread]:
+                detail = f"no answer, and the server's log cannot be read: {errors[0]}"
+                observations[cell] = ProbeResult(Outcome.UNSEEN, detail)
         return observations
 
     def logs(self, servers: Sequence[Server], since: float) -> tuple[dict[str, tuple[str, str]], dict[str, str]]:
@@ -116,12 +107,10 @@ class ConnectivityProber:
             except RequestError as error:
                 return server, "", str(error)
 
-        with ThreadPoolExecutor(max_workers=_LOGS_AT_ONCE) as pool:
-            for server, text, problem in pool.map(one, servers):
-                if problem:
-                    unread[str(server.pod)] = problem
-                for nonce, client in _ECHOED.findall(text):
-                    arrived[nonce] = (str(server.pod), client)
+        for server, text, problem in parallel_map(one, servers, workers=_LOGS_AT_ONCE):
+            if problem:
+                unread[str(server.pod)] = problem
+            arrived |= {nonce: (str(server.pod), client) for nonce, client in _ECHOED.findall(text)}
         return arrived, unread
 
 
@@ -148,10 +137,8 @@ def classify(cell: Cell, lane: Lane, nonce: str) -> ProbeResult:
         return ProbeResult(Outcome.BLOCKED, "no answer in time")
     if lane.status != 200:
         text = lane.body.strip()[:300]
-        unresolved = "lookup " in text or "no such host" in text
-        return ProbeResult(
-            Outcome.NO_NAME if unresolved else Outcome.UNSEEN, f"the agent answered {lane.status}: {text}"
-        )
+        outcome = Outcome.NO_NAME if "lookup " in text or "no such host" in text else Outcome.UNSEEN
+        return ProbeResult(outcome, f"the agent answered {lane.status}: {text}")
     try:
         responses, errors = dialled(lane.body)
     except ValueError:

@@ -21,8 +21,7 @@ class Namespace:
 
     @classmethod
     def of(cls, obj: Mapping[str, Any]) -> Namespace:
-        meta = obj["metadata"]
-        return cls(meta["name"], dict(meta.get("labels") or {}))
+        return cls(name_of(obj), dict(labels_of(obj)))
 
 
 @dataclass(frozen=True)
@@ -59,16 +58,9 @@ class Pod:
             for port in container.get("ports") or []
             if port.get("name")
         )
-        return cls(
-            name_of(obj),
-            namespace,
-            status["podIP"],
-            dict(labels_of(obj)),
-            spec.get("nodeName", ""),
-            bool(spec.get("hostNetwork")),
-            ports,
-            tuple(entry["ip"] for entry in status.get("podIPs") or []),
-        )
+        ips = tuple(entry["ip"] for entry in status.get("podIPs") or [])
+        node, host_network = spec.get("nodeName", ""), bool(spec.get("hostNetwork"))
+        return cls(name_of(obj), namespace, status["podIP"], dict(labels_of(obj)), node, host_network, ports, ips)
 
     def at(self, ip: str) -> Pod:
         """Returns a copy of the pod that uses another of its addresses."""
@@ -78,8 +70,7 @@ class Pod:
         return isinstance(other, Pod) and (self.namespace.name, self.name) == (other.namespace.name, other.name)
 
     def number(self, name: str, protocol: str) -> set[int]:
-        """Returns the numbers of a named port on this pod: none, one, or several if containers differ only by
-        protocol."""
+        """The numbers of a named port on this pod: none, one, or several if containers differ only by protocol."""
         return {p.number for p in self.ports if p.name == name and p.protocol == protocol}
 
     def __str__(self) -> str:
@@ -118,8 +109,7 @@ class ServicePort:
 
 @dataclass(frozen=True)
 class Service:
-    """A Service as read from the cluster. Without a ``selector``, its endpoints are managed manually and not
-    modelled."""
+    """A Service as read from the cluster. Without a ``selector``, its endpoints are set manually and not modelled."""
 
     name: str
     namespace: str

@@ -57,14 +57,10 @@ def evaluate(policies: Iterable[Policy], src: Place, dst: Place, protocol: str, 
     addresses at the time the policies apply. A hostNetwork pod is treated as its node's address, which the
     documentation describes as the most common behaviour.
     """
-    exempt = exemption(src, dst)
-    if exempt:
+    if exempt := exemption(src, dst):
         return Decision(allowed=True, why=(exempt,))
-    policy_list = list(policies)
-    sides = [
-        judge(policy_list, "Egress", src, dst, protocol, port),
-        judge(policy_list, "Ingress", src, dst, protocol, port),
-    ]
+    listed = list(policies)
+    sides = [judge(listed, "Egress", src, dst, protocol, port), judge(listed, "Ingress", src, dst, protocol, port)]
     deciding = [side for side in sides if not side.allowed] or sides
     return Decision(allowed=all(side.allowed for side in sides), why=tuple(map(str, deciding)))
 
@@ -74,9 +70,7 @@ def exemption(src: Place, dst: Place) -> str:
     if isinstance(src, Pod) and src.same(dst):
         return ITSELF
     a, b = host_of(src), host_of(dst)
-    if (a and a == node_of(dst)) or (b and b == node_of(src)):
-        return OWN_NODE
-    return ""
+    return OWN_NODE if (a and a == node_of(dst)) or (b and b == node_of(src)) else ""
 
 
 def host_of(endpoint: Place) -> str:
@@ -104,12 +98,9 @@ def judge(policies: Sequence[Policy], direction: Direction, src: Place, dst: Pla
 
 
 def selects(policy: Policy, endpoint: Place) -> bool:
-    return (
-        is_subject_to_policies(endpoint)
-        and isinstance(endpoint, Pod)
-        and endpoint.namespace.name == policy.namespace
-        and policy.spec.pod_selector.matches(endpoint.labels)
-    )
+    if not isinstance(endpoint, Pod) or endpoint.host_network:
+        return False
+    return endpoint.namespace.name == policy.namespace and policy.spec.pod_selector.matches(endpoint.labels)
 
 
 def lets(policy: Policy, direction: Direction, other: Place, dst: Place, protocol: str, port: int) -> bool:
@@ -180,11 +171,8 @@ def _without_peers(policies: Iterable[Policy], removed: Callable[[Peer], object]
         sides = {}
         for side, rules in (("ingress", policy.spec.ingress), ("egress", policy.spec.egress)):
             specific = [(rule, [peer for peer in rule.peers if not removed(peer)]) for rule in rules or []]
-            sides[side] = [
-                rule.model_copy(update={"peers": peers})
-                for rule, peers in specific
-                if peers or (for_all and not rule.peers)
-            ]
+            remaining = [(rule, peers) for rule, peers in specific if peers or (for_all and not rule.peers)]
+            sides[side] = [rule.model_copy(update={"peers": peers}) for rule, peers in remaining]
         # Set policyTypes explicitly: without egress rules, the default would no longer isolate egress.
         types = sorted(policy.directions)
         kept.append(policy.model_copy(update={"spec": policy.spec.model_copy(update={**sides, "policy_types": types})}))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
@@ -72,10 +72,8 @@ class KubernetesPolicies:
         return compiled
 
     def admin_tier(self, direction: Direction, *, baseline: bool) -> Steps:
-        return tuple(tier(self._admin_steps(direction, baseline=baseline)))
-
-    def _admin_steps(self, direction: Direction, *, baseline: bool) -> Iterator[Step]:
         subject, other = ends(direction)
+        steps = []
         for policy in sorted(self.admin, key=lambda policy: policy.spec.priority or 0):
             for number, rule in enumerate(policy.spec.rules(direction) if policy.baseline is baseline else ()):
                 peers = any_of(_admin_peer(peer, other) for peer in rule.peers)
@@ -83,7 +81,8 @@ class KubernetesPolicies:
                 name = f"{policy}, rule {rule.name or number}"
                 when = all_of([_admin_peer(policy.spec.subject, subject), peers, ports])
                 why = f"{direction.lower()}: {rule.action} by {name}"
-                yield Step(when, ACTIONS[rule.action], why, rule=AllowRule(name))
+                steps.append(Step(when, ACTIONS[rule.action], why, rule=AllowRule(name)))
+        return tuple(tier(steps))
 
     def steps(self, direction: Direction, policies: Sequence[CompiledPolicy]) -> Steps:
         """Puts additive policies between the two tiers of admin policies. Their denials take precedence."""

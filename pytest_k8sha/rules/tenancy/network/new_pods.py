@@ -10,6 +10,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
+from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
@@ -19,7 +20,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane, dial
 from pytest_k8sha.rules.tenancy.network.convergence import TICK, answered
 from pytest_k8sha.rules.tenancy.network.dial import Server
@@ -73,22 +74,15 @@ def probe_egress_at_start(
     began = clock.now()
     for namespace, other in pairs:
         pod_labels = {**own_labels(ground, namespace), **labels}
-        for node in ground.nodes:
-            for _ in range(repeats):
-                name = nonce("first")
-                body, tries = _body(name, pod_labels, node.node, image, ground.pods[other], delays.get(namespace, 0))
-                body["metadata"]["namespace"] = namespace
-                manifests.append(body)
-                clients.append((f"{namespace}/{name}", node.node, tries))
+        for node, _ in product(ground.nodes, range(repeats)):
+            name = nonce("first")
+            body, tries = _body(name, pod_labels, node.node, image, ground.pods[other], delays.get(namespace, 0))
+            body["metadata"]["namespace"] = namespace
+            manifests.append(body)
+            clients.append((f"{namespace}/{name}", node.node, tries))
     with helper_pods.created(cluster, manifests) as pods:
-        ended = helper_pods.wait_for(
-            cluster,
-            pods,
-            what="the new pods have tried to connect",
-            timeout=DEADLINE,
-            until=is_terminated,
-            interval=0.3,
-        )
+        goal = "the new pods have tried to connect"
+        ended = helper_pods.wait_for(cluster, pods, what=goal, timeout=DEADLINE, until=is_terminated, interval=0.3)
         servers = [Server(p, f"p{CONTROL}") for other in {other for _, other in pairs} for p in ground.pods[other]]
         arrived, unread = ground.eyes().logs(servers, began)
     return [a for client, pod in zip(clients, ended, strict=True) for a in _attempts(*client, pod, arrived, unread)]
@@ -105,14 +99,8 @@ def _body(
             token = f"n{secrets.token_hex(6)}"
             container = f"{protocol.lower()}-{number}"
             tries[container] = (target, protocol, token)
-            args = [
-                "connect",
-                where,
-                f"--protocol={protocol.lower()}",
-                f"--timeout={CONNECT_TIMEOUT}s",
-                f"--udp-data=echo {token}",
-            ]
-            containers.append(_container(container, image, args))
+            options = [f"--protocol={protocol.lower()}", f"--timeout={CONNECT_TIMEOUT}s", f"--udp-data=echo {token}"]
+            containers.append(_container(container, image, ["connect", where, *options]))
     return _pod(name, labels, node, containers, image, delay), tries
 
 
@@ -146,9 +134,6 @@ def _attempts(
     return attempts
 
 
-# --- new pods that are dialled ---------------------------------------------------------------------------------------
-
-
 def probe_ingress_at_start(
     cluster: Cluster, ground: ProbePods, pairs: Pairs, labels: Mapping[str, str], delays: Mapping[str, int]
 ) -> list[Attempt]:
@@ -160,8 +145,7 @@ def probe_ingress_at_start(
         return _probe_new_server(cluster, ground, where, sources, {**own_labels(ground, target), **labels}, delays)
 
     servers = [(target, node.node) for target in dict.fromkeys(server for _, server in pairs) for node in ground.nodes]
-    with ThreadPoolExecutor(max(1, len(servers))) as pool:
-        return [attempt for attempts in pool.map(probe, servers) for attempt in attempts]
+    return [attempt for attempts in parallel_map(probe, servers, workers=max(1, len(servers))) for attempt in attempts]
 
 
 def _probe_new_server(
@@ -254,9 +238,6 @@ def _first_connection(
     if unread or lost or not probes:
         return None, next(iter([*unread.values(), *lost]), "nothing was sent")
     return False, f"{len(probes)} probes, from {probes[0][1].sent - announced:.2f} s after its address was known"
-
-
-# --- the pods --------------------------------------------------------------------------------------------------------
 
 
 def own_labels(ground: ProbePods, namespace: str) -> dict[str, str]:

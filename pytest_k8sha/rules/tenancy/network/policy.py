@@ -143,9 +143,8 @@ class IPBlock(Strict):
     def holds(self, ip: str) -> bool:
         """An address of the other family is never inside."""
         address = ip_address(ip)
-        return address in ip_network(self.cidr, strict=False) and not any(
-            address in ip_network(text, strict=False) for text in self.except_ or []
-        )
+        excepted = (address in ip_network(text, strict=False) for text in self.except_ or [])
+        return address in ip_network(self.cidr, strict=False) and not any(excepted)
 
     def __str__(self) -> str:
         return self.cidr + (f" except {', '.join(self.except_)}" if self.except_ else "")
@@ -307,10 +306,8 @@ def read(
     meta = obj.get("metadata")
     meta = meta if isinstance(meta, dict) else {}
     if obj.get("apiVersion") != API_VERSION:
-        line = manifests.line_of(lines, document, ["apiVersion"])
-        problems.append(
-            FileProblem(path, line, "apiVersion", f"{API_VERSION} is expected, not {obj.get('apiVersion')}")
-        )
+        message = f"{API_VERSION} is expected, not {obj.get('apiVersion')}"
+        problems.append(FileProblem(path, manifests.line_of(lines, document, ["apiVersion"]), "apiVersion", message))
     if not isinstance(meta.get("name"), str) or not meta["name"]:
         line = manifests.line_of(lines, document, ["metadata"])
         problems.append(FileProblem(path, line, "metadata.name", "is missing"))
@@ -326,9 +323,8 @@ def read(
                     continue
                 field = field[:-1]
             line = _line(lines, document, ("spec", *field))
-            message = (
-                detail["msg"].removeprefix("Value error, ").replace("Extra inputs are not permitted", "is not known")
-            )
+            message = detail["msg"].removeprefix("Value error, ")
+            message = message.replace("Extra inputs are not permitted", "is not known")
             problems.append(FileProblem(path, line, ".".join(map(str, ("spec", *field))), message))
     if spec is None or len(problems) > before:
         return None

@@ -120,10 +120,7 @@ def with_admin_rules(
         for own_labels, peer_labels, admin_ports in combined
         for pod_labels, peer, ports in allowing
     ]
-    unique = {
-        (frozenset(option[0].items()), frozenset(option[1].items()), option[2]): option
-        for option in (*allowing, *merged)
-    }
+    unique = {(frozenset(o[0].items()), frozenset(o[1].items()), o[2]): o for o in (*allowing, *merged)}
     return list(unique.values())
 
 
@@ -147,9 +144,9 @@ def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
 
 
 def _with_labels(endpoint: Place, labels: LabelSet, ports: tuple[NamedPort, ...] = ()) -> Place:
-    return (
-        replace(endpoint, labels={**labels, **endpoint.labels}, ports=ports) if isinstance(endpoint, Pod) else endpoint
-    )
+    if not isinstance(endpoint, Pod):
+        return endpoint
+    return replace(endpoint, labels={**labels, **endpoint.labels}, ports=ports)
 
 
 def _describe(endpoint: Place) -> str:

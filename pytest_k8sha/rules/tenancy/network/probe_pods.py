@@ -68,8 +68,7 @@ def image_of(cluster: Cluster) -> str:
 def ensure_image(cluster: Cluster) -> str:
     """Returns the probe image once every node has it. Raises `NotEvaluated`, naming the image, if it is unavailable."""
     image = image_of(cluster)
-    ensure = getattr(cluster.provider, "ensure_image", None)
-    if ensure is not None:
+    if ensure := getattr(cluster.provider, "ensure_image", None):
         ensure(cluster.state, image)
     return image
 
@@ -169,17 +168,13 @@ def prepare(
     created_services: dict[str, list[Service]] = {}
     for site in sites:
         for number, pod_labels in enumerate(site.each or [{}] * max(MIN_PROBES, len(target_nodes))):
-            name = f"{mark}-{number}"
-            labels = {**site.labels, **pod_labels, LABEL: mark, f"{LABEL}-pod": str(number)}
-            pods.create(
-                pod_of(name, labels, target_nodes[number % len(target_nodes)].node, image, site.served), site.namespace
-            )
+            name, selector = f"{mark}-{number}", {LABEL: mark, f"{LABEL}-pod": str(number)}
+            labels, node = {**site.labels, **pod_labels, **selector}, target_nodes[number % len(target_nodes)]
+            pods.create(pod_of(name, labels, node.node, image, site.served), site.namespace)
             pod_names.setdefault(site.namespace, []).append(name)
             if site.services:
-                body = _service_of(name, {LABEL: mark, f"{LABEL}-pod": str(number)}, node_port=site.node_ports)
-                created_services.setdefault(site.namespace, []).append(
-                    Service.of(services.create(body, site.namespace))
-                )
+                service = services.create(_service_of(name, selector, node_port=site.node_ports), site.namespace)
+                created_services.setdefault(site.namespace, []).append(Service.of(service))
     first = secrets.choice(HOST_PORTS)
     outer = tuple(dict.fromkeys((first, first + 1, *host_ports)))
     for number, node in enumerate(target_nodes if host_site else []):
@@ -190,17 +185,9 @@ def prepare(
     probes = [Pod.of(p, namespace_objects[p["metadata"]["namespace"]]) for p in ready]
     for probe in probes[:1]:  # all have the same image
         _await_first_answer(cluster, probe, image)
-    return ProbePods(
-        cluster,
-        mark,
-        target_nodes,
-        namespace_objects,
-        {s.namespace: [p for p in probes if p.namespace.name == s.namespace and not p.host_network] for s in sites},
-        created_services,
-        [p for p in probes if p.host_network],
-        {s.namespace: s.served for s in sites},
-        outer,
-    )
+    inside = {s.namespace: [p for p in probes if p.namespace.name == s.namespace and not p.host_network] for s in sites}
+    on_host, served = [p for p in probes if p.host_network], {s.namespace: s.served for s in sites}
+    return ProbePods(cluster, mark, target_nodes, namespace_objects, inside, created_services, on_host, served, outer)
 
 
 def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
@@ -229,12 +216,9 @@ def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
 
 
 def _sctp_error(agent: Agent) -> str:
-    """Returns the agent's error. An agent that is not listening yet also refuses, which says nothing about the
-    kernel."""
-    unanswered = dial("127.0.0.1", 9, "sctp", b"echo")
-    response = eventually(
-        lambda: agent.get(unanswered, timeout=10.0), what="the agent tries an SCTP connection", timeout=ANSWERS
-    )
+    """Returns the agent's error. One that is not listening yet also refuses, which says nothing about the kernel."""
+    unanswered, goal = dial("127.0.0.1", 9, "sctp", b"echo"), "the agent tries an SCTP connection"
+    response = eventually(lambda: agent.get(unanswered, timeout=10.0), what=goal, timeout=ANSWERS)
     return "; ".join(dialled(response)[1])
 
 
@@ -280,15 +264,11 @@ def _await_first_answer(cluster: Cluster, pod: Pod, image: str) -> None:
         return ""
 
     with suppress(WaitTimeout):
-        problem = eventually(
-            reason, what="the probe responds", timeout=ANSWERS, accept=lambda outcome: outcome is not None
-        )
-        if problem:
+        if problem := eventually(reason, what="the probe responds", timeout=ANSWERS, accept=lambda r: r is not None):
             raise cannot_start(image, problem)
 
 
 def cannot_start(image: str, reason: str) -> NotEvaluated:
-    """Returns the error for a probe image that does not run."""
     return NotEvaluated(f"the probe image {image} cannot start: {reason}", remedy="use a different image")
 
 
@@ -353,7 +333,5 @@ def _service_of(name: str, selector: Mapping[str, str], *, node_port: bool) -> d
         for protocol in (TCP, UDP)
     ]
     kind = "NodePort" if node_port else "ClusterIP"
-    return {
-        "metadata": {"name": name},
-        "spec": {"type": kind, "selector": dict(selector), "ports": ports, "publishNotReadyAddresses": True},
-    }
+    spec = {"type": kind, "selector": dict(selector), "ports": ports, "publishNotReadyAddresses": True}
+    return {"metadata": {"name": name}, "spec": spec}

@@ -146,7 +146,7 @@ class Reachability:
                 decision = self.evaluate(pod, workload.pod, port)
                 if not decision:
                     continue
-                declared = _is_declared(target.visitors, pod, port)
+                declared = any(port == (TCP, v.port, v.port) and is_visitor(pod, v) for v in target.visitors)
                 ip_block = bool(self._by_selectors and not self._by_selectors.evaluate(pod, workload.pod, port))
                 if ip_block and pod.name == "" and port in reached_by_address:
                     continue
@@ -220,9 +220,7 @@ class Reachability:
         key = pod, direction
         if key not in self._by_pod:
             in_namespace = self.policies_of(pod.namespace.name)
-            self._by_pod[key] = [
-                policy for policy in in_namespace if direction in policy.directions and selects(policy, pod)
-            ]
+            self._by_pod[key] = [p for p in in_namespace if direction in p.directions and selects(p, pod)]
         return self._by_pod[key]
 
     def _may_enter(self, source: TenantPods, target: Pod) -> bool:
@@ -234,8 +232,7 @@ class Reachability:
         return any(not peers or any(self._may_mean(peer, source) for peer in peers) for peers in peers_by_rule)
 
     def _may_leave(self, source: TenantPods, target: Pod) -> bool:
-        """Whether the tenant's egress may reach the target: not all of its pods are isolated, or a rule can match
-        it."""
+        """Whether the tenant's egress may reach the target: not all its pods are isolated, or a rule can match it."""
         if any(not policy.baseline for policy in self.admin):
             return True
         for namespace in source.namespaces:
@@ -267,9 +264,7 @@ class Reachability:
         named: list[AllowRule] = []
         for policy in isolating:
             for number, rule in enumerate(policy.rules("Ingress")):
-                port_matches = not rule.ports or any(
-                    is_port(entry, target, port.protocol, port.start) for entry in rule.ports
-                )
+                port_matches = not rule.ports or any(is_port(e, target, port.protocol, port.start) for e in rule.ports)
                 peers = [peer for peer in rule.peers if is_peer(peer, policy.namespace, source)]
                 if port_matches and (peers or not rule.peers):
                     is_wide = not peers or any(map(is_for_everybody, peers))
@@ -285,15 +280,10 @@ def _may_be(peer: Peer, target: Pod) -> bool:
 
 
 def is_for_everybody(peer: Peer) -> bool:
-    """Whether pods of any namespace can be this peer. The creator of a pod chooses its labels, so these restrict
-    nothing."""
+    """Whether pods of any namespace can be this peer. Pod labels restrict nothing: a pod's creator chooses them."""
     if peer.ip_block is not None:
         return not peer.ip_block.particular
     return peer.namespace_selector is not None and not peer.namespace_selector.particular
-
-
-def _is_declared(visitors: Iterable[Visitor], source: Pod, port: PortRange) -> bool:
-    return any(port == (TCP, visitor.port, visitor.port) and is_visitor(source, visitor) for visitor in visitors)
 
 
 def is_visitor(pod: Pod, visitor: Visitor) -> bool:

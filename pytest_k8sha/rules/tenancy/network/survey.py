@@ -107,8 +107,7 @@ def survey(
     An additional policy temporarily lifts the policies, for the probe pods only. The tenants' own objects are not
     changed. Raises `NotEvaluated` if the run may not create pods there.
     """
-    foreign = [t.name for t in tenants if not t.owned]
-    if foreign:
+    if foreign := [t.name for t in tenants if not t.owned]:
         raise NotEvaluated(
             f"probe pods can run only in tenants that this run created, not in {', '.join(foreign)}",
             remedy="TEN-NET-015 reads their policies, and TEN-NET-016 probes those with allowProbes: true",
@@ -117,13 +116,8 @@ def survey(
     visitors, unasked = create_visitor_namespaces(cluster, tenants)
     sites = [Site(t.namespace, t.expects.labels, ports=tuple(v.port for v in t.expects.visitors)) for t in tenants]
     sites += [Site(space, visitor.labels, services=False) for space, visitor in visitors.items()]
-    declared = [d for t in tenants for d in t.expects.destinations]
-    probes = prepare(
-        cluster,
-        [*sites, Site(outside, node_ports=True)],
-        host_site=outside,
-        host_ports=[d.port for d in declared if d.stand_in],
-    )
+    host_ports = [d.port for t in tenants for d in t.expects.destinations if d.stand_in]
+    probes = prepare(cluster, [*sites, Site(outside, node_ports=True)], host_site=outside, host_ports=host_ports)
     nodes = [address_of(n) for n in cluster.resource("v1", "Node").list()]
     owner = {t.namespace: t.name for t in tenants}
     for node, problem in serve_sctp(probes, [*owner, outside]).items():
@@ -136,9 +130,8 @@ def survey(
         and (len({*pair} - {""}) < 2 or between(pair[0], pair[1]))
     ]
     connections += infrastructure(cluster, tenant_pods)
-    connections += [
-        cell for t in tenants for cell in destinations(probes, t.expects.destinations, probes.pods[t.namespace])
-    ]
+    for tenant in tenants:
+        connections += destinations(probes, tenant.expects.destinations, probes.pods[tenant.namespace])
     connections = list(dict.fromkeys(connections))
     tcp_dns = dns_connections(cluster, tenant_pods, TCP)
     prober = probes.eyes()
@@ -159,14 +152,8 @@ def survey(
     finally:
         since = remove_allow_all(cluster, owner)  # also after a failure: no namespace may stay open
     rules = Rules.of(cluster)
-    before = opened.table.seen
-    enforced = settle(
-        prober,
-        rules.promises(connections, nodes),
-        lifted=before,
-        since=since,
-        probe_timeout=probe_timeout_after(before),
-    )
+    before, promises = opened.table.seen, rules.promises(connections, nodes)
+    enforced = settle(prober, promises, lifted=before, since=since, probe_timeout=probe_timeout_after(before))
     dns_table = settle(prober, rules.promises(tcp_dns, nodes), lifted=before, agreeing=1, probe_timeout=SLOW).table
     enforced.table.add(dns_table.promises, dns_table.seen)
     enforced.table.unliftable = unliftable(rules, opened.table)
@@ -175,15 +162,12 @@ def survey(
 
 def unliftable(rules: Rules, lifted: Table) -> frozenset[Cell]:
     """The connections between probes that other policies may deny while the NetworkPolicies are lifted."""
-    return frozenset(
-        cell
-        for cell, promise in lifted.promises.items()
-        if cell.ask is Ask.ECHO
-        and (
-            (rules.admin and promise.expected is Expected.BLOCKED)
-            or rules.overruling(cell.source, cell.target, allowed=True)
-        )
-    )
+
+    def may_be_denied(cell: Cell, expected: Expected) -> bool:
+        by_admin = rules.admin and expected is Expected.BLOCKED
+        return bool(by_admin or rules.overruling(cell.source, cell.target, allowed=True))
+
+    return frozenset(c for c, p in lifted.promises.items() if c.ask is Ask.ECHO and may_be_denied(c, p.expected))
 
 
 def _owner(owner: Mapping[str, str], endpoint: Any) -> str:
@@ -282,29 +266,20 @@ def dns_connections(cluster: Cluster, sources: Sequence[Pod], protocol: str = UD
     connections: list[Cell] = []
     for service in map(Service.of, services):
         labels = ",".join(f"{k}={v}" for k, v in service.selector.items())
-        pods = [
-            Pod.of(p, space)
-            for p in cluster.resource("v1", "Pod").list("kube-system", labels=labels)
-            if p.get("status", {}).get("podIP")
-        ]
-        ends = tuple(service.backends(protocol, 53, pods))
-        ask = Ask.DNS if protocol == UDP else Ask.SLOW
-        if ends:
-            description, ip = "the cluster's name server", service.cluster_ip
+        listed = cluster.resource("v1", "Pod").list("kube-system", labels=labels)
+        pods = [Pod.of(pod, space) for pod in listed if pod.get("status", {}).get("podIP")]
+        if ends := tuple(service.backends(protocol, 53, pods)):
+            ask, title = Ask.DNS if protocol == UDP else Ask.SLOW, "the cluster's name server"
             connections += [
-                Cell(source, Route.SERVICE_IP, protocol, ip, 53, ends, ask, description) for source in sources
+                Cell(s, Route.SERVICE_IP, protocol, service.cluster_ip, 53, ends, ask, title) for s in sources
             ]
     return connections
 
 
 def allow_all(cluster: Cluster, namespaces: Mapping[str, str], mark: str) -> float:
     """Adds a policy to each namespace that allows all traffic of the probe pods. Returns the time it was accepted."""
-    spec = {
-        "podSelector": {"matchLabels": {LABEL: mark}},
-        "policyTypes": ["Ingress", "Egress"],
-        "ingress": [{}],
-        "egress": [{}],
-    }
+    selector = {"matchLabels": {LABEL: mark}}
+    spec = {"podSelector": selector, "policyTypes": ["Ingress", "Egress"], "ingress": [{}], "egress": [{}]}
     policies = cluster.resource(written.API_VERSION, "NetworkPolicy")
     for namespace in namespaces:
         policies.create({"metadata": {"name": LIFT}, "spec": spec}, namespace)

@@ -56,13 +56,10 @@ class TenantConnections:
 
     def openings(self, target: TenantPods) -> dict[str, list[Opening]]:
         """Returns the openings into ``target``, by source tenant."""
-        return {
-            source.name: self.addons.between(source, target).openings
-            if self.addons
-            else list(self.reachability.openings(source, target))
-            for source in self.tenants
-            if source is not target
-        }
+        sources = [source for source in self.tenants if source is not target]
+        if self.addons:
+            return {source.name: self.addons.between(source, target).openings for source in sources}
+        return {source.name: list(self.reachability.openings(source, target)) for source in sources}
 
     def doubts(self, source: TenantPods, opening: Opening) -> list[str]:
         """Returns the reasons why an allowed connection may still be blocked."""
@@ -144,8 +141,7 @@ class TenantConnections:
         return unused(self.rules.policies, grouped((pod.namespace.name, pod) for pod in pods))
 
     def notes(self) -> list[str]:
-        """Returns notes on what the table omits: policies that select no pod, unevaluated kinds, and hostNetwork
-        pods."""
+        """Returns what the table omits: policies that select no pod, unevaluated kinds, and hostNetwork pods."""
         notes = [f"NetworkPolicy {policy}: {reason}" for policy, reason in self.unused()]
         notes += [f"{scope}: {names}" for scope, names in self.not_evaluated().items()]
         return notes + [f"pod {name} {HOST_NETWORK}" for name in self.on_host_network]
@@ -196,9 +192,7 @@ def _reached(reachability: Reachability, source: TenantPods, target: TenantPods)
 def _row(source: str, target: Workload, opening: Opening | None, undecided: Sequence[str]) -> dict[str, Any]:
     agrees = "no" if opening and not opening.declared else "yes"
     observed = "open" if opening else "closed"
-    why = [*opening.why] if opening else []
-    if opening and opening.ip_block:
-        why.append(IP_BLOCK)
+    why = [*opening.why, *([IP_BLOCK] if opening.ip_block else [])] if opening else []
     return {
         "source": source,
         "target": str(target),
@@ -243,11 +237,8 @@ def read(cluster: Cluster, tenants: Sequence[Tenant]) -> TenantConnections:
             running = [o for o in objects[name] if not o["spec"].get("hostNetwork")]
             any_pod = Workload("any new pod", Pod("any new pod", spaces[name], address, tenant.expects.labels), 0)
             workloads += distinctions.workloads(running, spaces[name], address) or [any_pod]
-        namespaces = tuple(spaces[name] for name in tenant.namespaces)
-        expected = tenant.expects
-        described.append(
-            TenantPods(tenant.name, namespaces, tuple(workloads), expected.labels, tuple(expected.visitors))
-        )
+        namespaces, expects = tuple(spaces[name] for name in tenant.namespaces), tenant.expects
+        described.append(TenantPods(tenant.name, namespaces, tuple(workloads), expects.labels, tuple(expects.visitors)))
     on_host = [f"{n}/{name_of(o)}" for n in names for o in objects[n] if o["spec"].get("hostNetwork")]
     reachability = Reachability(rules.policies, rules.admin, address=address)
     by_labels = namespace_labels.selectors(rules.policies, rules.admin)
@@ -301,7 +292,6 @@ class _Distinctions:
 
 
 def controller_name(pod: Mapping[str, Any]) -> str:
-    """Returns the controller's name without the pod-template-hash suffix, which is the Deployment's for a
-    ReplicaSet."""
+    """Returns the controller's name without the pod-template-hash suffix: for a ReplicaSet, the Deployment's name."""
     name = str(controller(pod).get("name") or name_of(pod))
     return name.removesuffix(f"-{labels_of(pod).get(HASH, '')}")

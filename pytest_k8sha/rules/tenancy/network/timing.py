@@ -4,12 +4,12 @@ while a connection that depends only on it is probed. The run created these tena
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.tenancy.network import policy as written
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent
@@ -42,12 +42,10 @@ class PolicyTiming:
     @property
     def late(self) -> list[str]:
         """The changes that the network did not apply while it was observed."""
+        changes = (("removed", self.removed, _other(self.towards)), ("written", self.written, self.towards))
         return [
             f"{change}: {time}, and {self.way} was not {towards}"
-            for change, time, towards in (
-                ("removed", self.removed, _other(self.towards)),
-                ("written", self.written, self.towards),
-            )
+            for change, time, towards in changes
             if time and time.probes and time.hi is None
         ]
 
@@ -70,10 +68,8 @@ class PolicyTiming:
 def judge_times(judge: Judge, survey: Survey) -> None:
     """Each policy that decides a connection by itself must take effect in time when created, and stop when deleted.
     Records each duration as a measurement."""
-    with ThreadPoolExecutor(max(1, len(survey.owner))) as pool:
-        timings = [
-            timed for part in pool.map(lambda space: _tenant(judge, survey, space), survey.owner) for timed in part
-        ]
+    by_tenant = parallel_map(partial(_tenant, judge, survey), survey.owner, workers=max(1, len(survey.owner)))
+    timings = [timed for part in by_tenant for timed in part]
     for timed in timings:
         subject, ref = f"policy {timed.policy}", written.policy_ref(timed.policy)
         if timed.problem:
@@ -142,7 +138,9 @@ def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -
         return stopwatch(agent, connection, change, towards=towards, probe_timeout=probe_timeout, longest=CONVERGENCE)
 
     try:
-        body = _for_create(policies.get(policy.name, policy.namespace))
+        obj = policies.get(policy.name, policy.namespace)
+        meta = {key: obj["metadata"][key] for key in ("name", "labels", "annotations") if key in obj["metadata"]}
+        body = {"metadata": meta, "spec": obj["spec"]}
         try:
             removed = watch(lambda: policies.delete(policy.name, policy.namespace), _other(towards))
         finally:
@@ -153,12 +151,6 @@ def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -
     if not timed.late and not (removed.probes and recreated.probes):
         return replace(timed, problem="a change could not be watched: no probe returned a usable result in time")
     return timed
-
-
-def _for_create(obj: dict[str, Any]) -> dict[str, Any]:
-    """Returns the object in a form that can be created again."""
-    meta = {key: obj["metadata"][key] for key in ("name", "labels", "annotations") if key in obj["metadata"]}
-    return {"metadata": meta, "spec": obj["spec"]}
 
 
 def _other(expected: Expected) -> Expected:
