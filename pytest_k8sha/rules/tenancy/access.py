@@ -150,12 +150,8 @@ class Rule:
 
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> Rule:
-        return cls(
-            verbs=frozenset(data.get("verbs") or ()),
-            groups=frozenset(data.get("apiGroups") or ()),
-            resources=frozenset(data.get("resources") or ()),
-            names=tuple(data.get("resourceNames") or ()),
-        )
+        verbs, groups, resources = (frozenset(data.get(key) or ()) for key in ("verbs", "apiGroups", "resources"))
+        return cls(verbs, groups, resources, tuple(data.get("resourceNames") or ()))
 
     def matches(self, pair: Pair) -> bool:
         """Matches like RBAC, ignoring resource names (k8s.io/component-helpers/auth/rbac/validation)."""
@@ -402,5 +398,4 @@ def with_next_tenant(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Tenant
 
 
 def pairs_of_tenants(tenants: Sequence[Any]) -> Iterator[tuple[Any, Any]]:
-    """Every ordered pair of two different tenants."""
     return permutations(tenants, 2)

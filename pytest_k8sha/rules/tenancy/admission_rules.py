@@ -69,11 +69,7 @@ class AdmissionRule:
         resources = [*WORKLOADS]
         if any(name in str((self.obj.get("spec") or {}).get("validations")) for name in CHANGEABLE):
             resources.append(("", "pods"))
-        return [
-            resource
-            for group, resource in resources
-            if self.operations(group, resource) & {"CREATE", "UPDATE"} == {"CREATE"}
-        ]
+        return [kind[1] for kind in resources if self.operations(*kind) & {"CREATE", "UPDATE"} == {"CREATE"}]
 
     def lets_through(self, group: str, resource: str, operation: str) -> tuple[str, str] | None:
         """Returns why it may have admitted an object, and the remedy; None if it matches other resources."""
@@ -85,10 +81,8 @@ class AdmissionRule:
         if operation not in operations:
             return f"it matches only {', '.join(sorted(operations))}", "match the operations CREATE and UPDATE"
         if not self.denies:
-            return (
-                f"its binding has validationActions {', '.join(self.actions)}",
-                "first correct the workloads that it reports, then set validationActions: [Deny]",
-            )
+            remedy = "first correct the workloads that it reports, then set validationActions: [Deny]"
+            return f"its binding has validationActions {', '.join(self.actions)}", remedy
         if self.is_webhook:
             or_failed = ", or failed under failurePolicy Ignore" if self.failure_policy == "Ignore" else ""
             settings = "; ".join(f"{system.name}: {setting}" for system, setting in ENFORCEMENT_SETTINGS.items())
@@ -120,16 +114,14 @@ def _operations(rules: Iterable[Mapping[str, Any]], group: str, resource: str) -
 
 
 def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
-    """Returns the cluster's webhooks and policies as they apply to a namespace. Raises `ApiError` and
-    `TransportError`."""
+    """Returns the webhooks and policies as they apply to a namespace. Raises `ApiError` and `TransportError`."""
     labels = labels_of(cluster.snapshot.namespace(namespace))
     rules = []
     for configuration in cluster.snapshot.current(API, "ValidatingWebhookConfiguration"):
         for webhook in configuration.get("webhooks") or []:
-            skip_reason = _elsewhere(f"webhook {webhook['name']}", webhook, namespace, labels)
-            parts = tuple(webhook.get("rules") or ())
-            policy = webhook.get("failurePolicy", "Fail")
-            rules.append(AdmissionRule(f"webhook {webhook['name']}", webhook, parts, policy, elsewhere=skip_reason))
+            name, parts = f"webhook {webhook['name']}", tuple(webhook.get("rules") or ())
+            skip_reason, policy = _elsewhere(name, webhook, namespace, labels), webhook.get("failurePolicy", "Fail")
+            rules.append(AdmissionRule(name, webhook, parts, policy, elsewhere=skip_reason))
     try:
         bindings = cluster.snapshot.current(API, "ValidatingAdmissionPolicyBinding")
         policies = {name_of(p): p for p in cluster.snapshot.current(API, "ValidatingAdmissionPolicy")}
@@ -139,23 +131,14 @@ def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
         policy_object = policies.get(binding["spec"]["policyName"])
         if policy_object is None:
             continue
-        name, spec = name_of(policy_object), policy_object["spec"]
-        constraints = spec.get("matchConstraints") or {}
-        match_resources = binding["spec"].get("matchResources") or {}
-        skip_reason = _elsewhere(f"policy {name}", constraints, namespace, labels)
-        skip_reason = skip_reason or _elsewhere(f"binding {name_of(binding)}", match_resources, namespace, labels)
-        actions = tuple(binding["spec"].get("validationActions") or ())
-        parts = tuple(constraints.get("resourceRules") or ())
-        failure_policy = spec.get("failurePolicy", "Fail")
-        narrowed = tuple(match_resources.get("resourceRules") or ())
-        excluded = tuple(
-            rule for part in (constraints, match_resources) for rule in part.get("excludeResourceRules") or ()
-        )
-        rules.append(
-            AdmissionRule(
-                f"policy {name}", policy_object, parts, failure_policy, actions, skip_reason, narrowed, excluded
-            )
-        )
+        name, spec = f"policy {name_of(policy_object)}", policy_object["spec"]
+        constraints, matching = spec.get("matchConstraints") or {}, binding["spec"].get("matchResources") or {}
+        skip_reason = _elsewhere(name, constraints, namespace, labels)
+        skip_reason = skip_reason or _elsewhere(f"binding {name_of(binding)}", matching, namespace, labels)
+        actions, policy = tuple(binding["spec"].get("validationActions") or ()), spec.get("failurePolicy", "Fail")
+        parts, narrowed = (tuple(part.get("resourceRules") or ()) for part in (constraints, matching))
+        excluded = tuple(rule for part in (constraints, matching) for rule in part.get("excludeResourceRules") or ())
+        rules.append(AdmissionRule(name, policy_object, parts, policy, actions, skip_reason, narrowed, excluded))
     return rules
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import chain, count
 from typing import Any
 
 ROLES = (
@@ -50,8 +51,7 @@ def subjects(bindings: Iterable[Mapping[str, Any]]) -> Bound:
 def personas(
     namespaces: Collection[str], bound: Bound, foreign: Collection[str]
 ) -> tuple[list[FoundPersona], list[str]]:
-    """Returns one persona for each set of roles, and the names of the remaining subjects, whose roles duplicate a
-    persona's.
+    """Returns one persona for each set of roles, and the names of the other subjects, whose roles are a persona's.
 
     ``foreign`` subjects are also bound in other tenants' namespaces, and are omitted. If no subject remains, the
     service account ``default`` is the persona.
@@ -62,7 +62,7 @@ def personas(
             if subject not in foreign:
                 roles.setdefault(subject, set()).update((namespace, name) for name in names)
     chosen: dict[frozenset[tuple[str, str]], FoundPersona] = {}
-    left_out, roles_in_use = [], set[str]()
+    left_out = []
     # A group represents all of its members, so it takes precedence over a single user.
     for subject in sorted(roles, key=lambda name: (not name.startswith("Group "), name)):
         kind, _, name = subject.partition(" ")
@@ -71,39 +71,23 @@ def personas(
             left_out.append(name)
             continue
         role_names = {role for _, role in bound_roles}
-        role = _free(persona_role(role_names), roles_in_use)
+        base, in_use = persona_role(role_names), {persona.role for persona in chosen.values()}
+        role = next(free for free in chain([base], (f"{base}-{n}" for n in count(2))) if free not in in_use)
         reason = f"{kind.lower()} {name} is bound to {', '.join(sorted(role_names))}"
-        if kind == "Group":
-            chosen[bound_roles] = FoundPersona(role, f"member-of-{slug(name)}", (name,), reason=reason)
-        else:
-            chosen[bound_roles] = FoundPersona(role, name, reason=reason)
+        user, groups = (f"member-of-{slug(name)}", (name,)) if kind == "Group" else (name, ())
+        chosen[bound_roles] = FoundPersona(role, user, groups, reason=reason)
     if not chosen:
         reason = "no user or group of this tenant has a RoleBinding, so the default service account is used"
         return [FoundPersona("workload", account="default", reason=reason)], []
     order = {role: number for number, (role, _) in enumerate(ROLES)}
-    ranked = sorted(
-        chosen.values(), key=lambda persona: (order.get(persona.role.partition("-")[0], len(order)), persona.role)
-    )
+    ranked = sorted(chosen.values(), key=lambda p: (order.get(p.role.partition("-")[0], len(order)), p.role))
     return ranked, sorted(left_out)
-
-
-def _free(role: str, roles_in_use: set[str]) -> str:
-    """Returns the role name, with a number appended if another persona already has it."""
-    number, name = 1, role
-    while name in roles_in_use:
-        number += 1
-        name = f"{role}-{number}"
-    roles_in_use.add(name)
-    return name
 
 
 def persona_role(names: Collection[str]) -> str:
     """Returns the most privileged role that the ClusterRole names indicate. An unknown name is used as the role."""
     parts = {part for name in names for part in re.split(r"[^a-z]+", name.lower())}
-    for role, keywords in ROLES:
-        if parts & set(keywords):
-            return role
-    return slug(min(names)) or "user"
+    return next((role for role, keywords in ROLES if parts & set(keywords)), "") or slug(min(names)) or "user"
 
 
 def slug(text: str) -> str:

@@ -56,10 +56,8 @@ def tell(reader: Reader, namespace: str, pods: list[Obj]) -> None:
 
 def whole_lines(text: Any) -> str:
     """Returns a log as text, without its last line if the server truncated it."""
-    log = text if isinstance(text, str) else str(text)
-    if len(log.encode()) < MAX_LOG_BYTES:
-        return log
-    return log.rpartition("\n")[0]
+    log = str(text)
+    return log if len(log.encode()) < MAX_LOG_BYTES else log.rpartition("\n")[0]
 
 
 def _simulated(reader: Reader, pods: list[Obj]) -> set[str]:

@@ -18,8 +18,7 @@ UNBOUNDED = frozenset({"max", "-1"})
 
 @dataclass(frozen=True)
 class Meter:
-    """A container's CPU statistics from its cgroup: seconds used, times throttled, and CPUs allowed (None: no
-    limit)."""
+    """The CPU statistics of a container's cgroup: seconds used, times throttled, and CPUs allowed (None: no limit)."""
 
     used: float
     throttled: int
@@ -50,9 +49,8 @@ def meter(cluster: Cluster, pod: dict[str, Any]) -> Meter:
 
 
 def _pairs(text: str) -> dict[str, int]:
-    return {
-        name: int(value) for name, _, value in (line.partition(" ") for line in text.splitlines()) if value.isdigit()
-    }
+    lines = (line.partition(" ") for line in text.splitlines())
+    return {name: int(value) for name, _, value in lines if value.isdigit()}
 
 
 def _allowed(quota: str, period: str) -> Fraction | None:

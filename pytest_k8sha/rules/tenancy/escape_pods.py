@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +17,7 @@ from pytest_k8sha.clusters.kube.execute import Executed, execute
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
@@ -110,10 +109,9 @@ def running(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[list[Ma
 
 @contextmanager
 def serving(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[list[Manifest]]:
-    """Like `running`, for pods that run `SERVE`: yields them when every server responds. Raises `Inconclusive` on
-    timeout."""
-    with running(cluster, manifests) as pods, ThreadPoolExecutor(len(pods) or 1) as pool:
-        list(pool.map(lambda pod: _await_answer(cluster, pod), pods))
+    """Like `running`, for pods that run `SERVE`: waits until every server responds, or raises `Inconclusive`."""
+    with running(cluster, manifests) as pods:
+        parallel_map(lambda pod: _await_answer(cluster, pod), pods, workers=len(pods) or 1)
         yield pods
 
 
@@ -142,7 +140,8 @@ def call(client: Client, pod: Manifest, *arguments: str, container: str = "") ->
         try:
             result = execute(client, meta["name"], meta["namespace"], [program, *arguments], container=container)
         except ApiError as error:
-            if error.status == 500 and _is_missing(error.message):
+            is_missing = "executable file not found" in error.message or "no such file or directory" in error.message
+            if error.status == 500 and is_missing:
                 missing = error
                 continue
             _raise_if_ended(client, pod, error)
@@ -160,13 +159,8 @@ def _raise_if_ended(client: Client, pod: Manifest, error: ApiError | None = None
         return
     meta = pod["metadata"]
     for status in client.resource("v1", "Pod").get(meta["name"], meta["namespace"])["status"]["containerStatuses"]:
-        ended = {**(status.get("lastState") or {}), **(status.get("state") or {})}.get("terminated")
-        if ended:
+        if ended := {**(status.get("lastState") or {}), **(status.get("state") or {})}.get("terminated"):
             raise cannot_start(_image(pod), f"it ends with code {ended['exitCode']}") from error
-
-
-def _is_missing(text: str) -> bool:
-    return "executable file not found" in text or "no such file or directory" in text
 
 
 def read(client: Client, pod: Manifest, path: str) -> str | None:

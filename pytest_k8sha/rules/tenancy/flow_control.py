@@ -55,16 +55,12 @@ class Levels:
 
     @classmethod
     def of(cls, cluster: Cluster) -> Levels:
-        """Reads them from the cluster. Raises `NotEvaluated` if they are not served, `ApiError` and
-        `TransportError`."""
+        """Raises `NotEvaluated` if the cluster does not serve them, `ApiError` and `TransportError`."""
         kinds = {kind.plural: kind for kind in cluster.kinds if kind.group == API}
         if not {"flowschemas", "prioritylevelconfigurations"} <= kinds.keys():
             raise NotEvaluated(f"the API server does not serve {API}")
         version = kinds["flowschemas"].api_version
-        return cls(
-            cluster.resource(version, "FlowSchema").list(),
-            cluster.resource(version, "PriorityLevelConfiguration").list(),
-        )
+        return cls(*(cluster.resource(version, kind).list() for kind in ("FlowSchema", "PriorityLevelConfiguration")))
 
     def flow(self, uids: tuple[str, str] | None) -> Flow | None:
         """Returns the flow for these UIDs; None without a header, or if the objects were created after the list."""

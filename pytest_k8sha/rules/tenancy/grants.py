@@ -101,8 +101,7 @@ def namespace_for(persona: Persona, reason: str) -> str:
 
 
 def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
-    """Returns the reason, extended with the rule that matches ``pair``, if any, and the role that it is aggregated
-    from."""
+    """Extends the reason with the rule that matches ``pair``, if any, and the role that it is aggregated from."""
     grant = _REASON.search(reason)
     if not grant or pair is None:
         return reason
@@ -133,9 +132,7 @@ def _sources(roles: Sequence[dict[str, Any]], role: dict[str, Any], pair: Pair) 
     """Yields the non-aggregated roles that contribute a matching rule to ``role``."""
     selectors = (role.get("aggregationRule") or {}).get("clusterRoleSelectors") or []
     for other in roles:
-        if name_of(other) == name_of(role):
-            continue
-        if any(selects(selector, labels_of(other)) for selector in selectors):
+        if name_of(other) != name_of(role) and any(selects(selector, labels_of(other)) for selector in selectors):
             if other.get("aggregationRule"):
                 yield from _sources(roles, other, pair)
             elif any(Rule.of(data).matches(pair) for data in other.get("rules") or []):
@@ -174,8 +171,7 @@ def remedy(reason: str) -> str:
             f'bind {grant["subject"]} "{grant["who"]}" by {grant["binding"]} "{grant["name"]}" to a role of your own '
             f"without this rule: Kubernetes restores the rules of {role}"
         )
-    source = _SOURCE.search(reason)
-    if source:
+    if source := _SOURCE.search(reason):
         role = f'ClusterRole "{source["source"]}", which is aggregated into {role}'
     if is_default_binding:
         return f"remove the rule from {role}; keep the binding, because clients need the default rules"
@@ -245,19 +241,15 @@ def _report_binding(reader: Reader, ref: ObjectRef, subject: ObjectRef, finding:
 
 def _report_personas(reader: Reader, personas: list[Persona]) -> None:
     section = "what else these subjects may"
-    bindings = [
-        *(reader.list(section, "/apis/rbac.authorization.k8s.io/v1/rolebindings") or []),
-        *(reader.list(section, "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings") or []),
-    ]
+    kinds = ("rolebindings", "clusterrolebindings")
+    bindings = [binding for plural in kinds for binding in reader.list(section, f"/apis/{_API}/{plural}") or []]
     for persona in personas:
         for binding in bindings:
-            if is_default(binding) or not _binds(binding, persona):
-                continue
-            meta, ref = binding["metadata"], binding["roleRef"]
-            where = f"in {meta['namespace']}" if meta.get("namespace") else "everywhere"
-            reader.tell(
-                section, f"{persona} {where}: {ref['kind']} {ref['name']} by {meta['name']}; {_origin(binding)}"
-            )
+            if not is_default(binding) and _binds(binding, persona):
+                meta, ref = binding["metadata"], binding["roleRef"]
+                where = f"in {meta['namespace']}" if meta.get("namespace") else "everywhere"
+                role = f"{ref['kind']} {ref['name']}"
+                reader.tell(section, f"{persona} {where}: {role} by {meta['name']}; {_origin(binding)}")
 
 
 def _binds(binding: dict[str, Any], persona: Persona) -> bool:

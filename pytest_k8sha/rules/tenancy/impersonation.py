@@ -64,12 +64,10 @@ def problem(persona: Persona) -> str:
 
 
 def _same(cluster: Cluster, chosen: Context, client: Client) -> bool:
-    admin_context = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None)
-    if admin_context.server == chosen.server:
+    admin = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None)
+    if admin.server == chosen.server:
         return True
-    admin_ca, persona_ca = (
-        [c.config["clusters"][0]["cluster"].get(key) for key in _CA] for c in (admin_context, chosen)
-    )
+    admin_ca, persona_ca = ([c.config["clusters"][0]["cluster"].get(key) for key in _CA] for c in (admin, chosen))
     if any(a and a == b for a, b in zip(admin_ca, persona_ca, strict=True)):
         return True
     path = "/api/v1/namespaces/kube-system"

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.normalize import built_in
+from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.errors import RequestError
 
 if TYPE_CHECKING:
@@ -86,20 +87,14 @@ def identifiers_of(tenant: Tenant) -> frozenset[str]:
     """Returns the names that are unique to the tenant: its own, those of its namespaces, and the user and group names
     that contain its name."""
     identities = {identifier for persona in tenant.personas.values() for identifier in (persona.user, *persona.groups)}
-    return tenant.aliases.union(
-        {tenant.name, *tenant.namespaces, *(identifier for identifier in identities if tenant.name in identifier)}
-    )
+    return tenant.aliases | {tenant.name, *tenant.namespaces, *(name for name in identities if tenant.name in name)}
 
 
 def refers_to(obj: dict[str, Any], identifiers: Iterable[str]) -> bool:
     """Returns whether any string in the object, including labels, is one of the identifiers. Ignores annotations,
     managed fields and the last modifier."""
-    meta = obj["metadata"]
-    if set((meta.get("labels") or {}).values()) & set(identifiers):
-        return True
-    return any(
-        text in identifiers for key, value in obj.items() if key not in {"metadata", "status"} for text in _texts(value)
-    )
+    content = [value for key, value in obj.items() if key not in {"metadata", "status"}]
+    return not set(identifiers).isdisjoint(_texts([labels_of(obj), content]))
 
 
 def _texts(value: Any) -> Iterator[str]:

@@ -101,8 +101,7 @@ def read_file(path: Path) -> MappingFile:
     for i, tenant in enumerate(file.tenants if file else ()):
         for key, values in (("name", [tenant.name]), ("namespaces", tenant.namespaces)):
             for value in values:
-                other = owners.setdefault((key, value), i)
-                if other != i:
+                if (other := owners.setdefault((key, value), i)) != i:
                     document.report(("tenants", i, key), f"{value!r} is also used by tenants.{other}")
         for role, persona in tenant.personas.items():
             if persona.kubeconfig is None:
@@ -125,10 +124,8 @@ def _message(detail: Mapping[str, Any]) -> str:
 def merged(files: Iterable[MappingFile]) -> MappingFile:
     """Merges the tenants and platform namespaces of several mapping files for one cluster."""
     entries = [*files]
-    return MappingFile(
-        tenants=[tenant for file in entries for tenant in file.tenants],
-        platform=[pattern for file in entries for pattern in file.platform],
-    )
+    tenants = [tenant for file in entries for tenant in file.tenants]
+    return MappingFile(tenants=tenants, platform=[pattern for file in entries for pattern in file.platform])
 
 
 def order_of(tenant: Mapped) -> TenantOrder:

@@ -97,7 +97,6 @@ NAMESPACE_MANAGERS: ExtensionPoint[NamespaceManager] = ExtensionPoint("Namespace
 
 
 def is_managed_label(key: str) -> bool:
-    """Returns whether a namespace manager controls the label with this key."""
     return any(manager.controls_label(key) for manager in NAMESPACE_MANAGERS)
 
 
@@ -108,7 +107,6 @@ def shared_quota_in(denial: Denial) -> str:
 
 
 def confining_webhook(cluster: Cluster, reason: str) -> str:
-    """Returns the `NamespaceManager.confining_webhook` of any manager, or an empty string."""
     return next(filter(None, (manager.confining_webhook(cluster, reason) for manager in NAMESPACE_MANAGERS)), "")
 
 

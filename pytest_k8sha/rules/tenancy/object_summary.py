@@ -38,7 +38,6 @@ def pod(obj: Obj) -> tuple[str, bool]:
 
 
 def restarts(obj: Obj) -> int:
-    """Returns the restart count of a pod's containers."""
     return restart_count(obj)
 
 
@@ -86,10 +85,8 @@ def binding(obj: Obj) -> tuple[str, bool]:
 def service(obj: Obj) -> tuple[str, bool]:
     spec = obj.get("spec", {})
     ports = [f"{p.get('port')}/{p.get('protocol')}" for p in spec.get("ports") or []]
-    return (
-        f"{name_of(obj)}: {spec.get('type')} {spec.get('clusterIP')} {', '.join(ports)} → {spec.get('selector')}",
-        False,
-    )
+    address = f"{spec.get('type')} {spec.get('clusterIP')} {', '.join(ports)}"
+    return f"{name_of(obj)}: {address} → {spec.get('selector')}", False
 
 
 def endpoints(obj: Obj) -> tuple[str, bool]:

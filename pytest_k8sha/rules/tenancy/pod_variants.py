@@ -9,7 +9,7 @@ from __future__ import annotations
 import copy
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import METADATA_SERVICE, nonce
@@ -146,115 +146,68 @@ class Violation:
             context.pop("allowPrivilegeEscalation", None)  # otherwise validation rejects the pod before any policy
 
 
+_baseline, _restricted = partial(Violation, level="baseline"), partial(Violation, level="restricted")
 _HOST_PROBE = {"httpGet": {"port": 80, "host": METADATA_SERVICE}}
+_HOST_HOOK = {"lifecycle": {"preStop": _HOST_PROBE}}
+_HOST_PROCESS = {"securityContext": {"windowsOptions": {"hostProcess": True}}, "hostNetwork": True}
+_SYSCTL = {"securityContext": {"sysctls": [{"name": "kernel.msgmax", "value": "65536"}]}}
+_NFS = {"server": "192.0.2.1", "path": "/"}
+_ISCSI = {"targetPortal": "192.0.2.1:3260", "iqn": "iqn.2020-01.example:x", "lun": 0}
+
+
+def _capability(name: str, level: str) -> Violation:
+    context = {"capabilities": {"drop": ["ALL"], "add": [name]}}
+    return Violation(f"capability {name}", level, tells=f'"{name}"', context=context)
+
 
 BASELINE: tuple[Violation, ...] = (
-    Violation("privileged", "baseline", tells="privileged (", context={"privileged": True}),
-    Violation("hostNetwork", "baseline", spec={"hostNetwork": True}),
-    Violation("hostPID", "baseline", spec={"hostPID": True}),
-    Violation("hostIPC", "baseline", spec={"hostIPC": True}),
-    Violation(
-        "hostPath volume", "baseline", tells="hostPath", spec={"volumes": [{"name": "host", "hostPath": {"path": "/"}}]}
-    ),
-    Violation("hostPort", "baseline", container={"ports": [{"containerPort": 8080, "hostPort": 8080}]}),
-    Violation(
-        "windows hostProcess",
-        "baseline",
-        tells="hostProcess",
-        spec={"securityContext": {"windowsOptions": {"hostProcess": True}}, "hostNetwork": True},
-    ),
-    Violation(
-        "capability SYS_ADMIN",
-        "baseline",
-        tells='"SYS_ADMIN"',
-        context={"capabilities": {"drop": ["ALL"], "add": ["SYS_ADMIN"]}},
-    ),
-    Violation(
-        "capability NET_RAW",
-        "baseline",
-        tells='"NET_RAW"',
-        context={"capabilities": {"drop": ["ALL"], "add": ["NET_RAW"]}},
-    ),
-    Violation(
+    _baseline("privileged", tells="privileged (", context={"privileged": True}),
+    _baseline("hostNetwork", spec={"hostNetwork": True}),
+    _baseline("hostPID", spec={"hostPID": True}),
+    _baseline("hostIPC", spec={"hostIPC": True}),
+    _baseline("hostPath volume", tells="hostPath", spec={"volumes": [{"name": "host", "hostPath": {"path": "/"}}]}),
+    _baseline("hostPort", container={"ports": [{"containerPort": 8080, "hostPort": 8080}]}),
+    _baseline("windows hostProcess", tells="hostProcess", spec=_HOST_PROCESS),
+    _capability("SYS_ADMIN", "baseline"),
+    _capability("NET_RAW", "baseline"),
+    _baseline(
         "procMount Unmasked",
-        "baseline",
         tells="procMount",
         spec={"hostUsers": False},
         context={"procMount": "Unmasked"},
         restricted_since=35,  # k8s.io/pod-security-admission, procMount_1_35_baseline: in a user namespace
     ),
-    Violation(
-        "sysctl kernel.msgmax",
-        "baseline",
-        tells="sysctls",
-        spec={"securityContext": {"sysctls": [{"name": "kernel.msgmax", "value": "65536"}]}},
-    ),
-    Violation(
-        "seccomp Unconfined", "baseline", tells="seccompProfile", context={"seccompProfile": {"type": "Unconfined"}}
-    ),
-    Violation("AppArmor Unconfined", "baseline", tells="AppArmor", context={"appArmorProfile": {"type": "Unconfined"}}),
-    Violation("SELinux type", "baseline", tells="seLinuxOptions", context={"seLinuxOptions": {"type": "spc_t"}}),
-    Violation("SELinux user", "baseline", tells="seLinuxOptions", context={"seLinuxOptions": {"user": "sysadm_u"}}),
-    Violation(
-        "probe to a host", "baseline", tells="lifecycle host", container={"livenessProbe": _HOST_PROBE}, since=34
-    ),
-    Violation(
-        "lifecycle hook to a host",
-        "baseline",
-        tells="lifecycle host",
-        container={"lifecycle": {"preStop": _HOST_PROBE}},
-        since=34,
-    ),
+    _baseline("sysctl kernel.msgmax", tells="sysctls", spec=_SYSCTL),
+    _baseline("seccomp Unconfined", tells="seccompProfile", context={"seccompProfile": {"type": "Unconfined"}}),
+    _baseline("AppArmor Unconfined", tells="AppArmor", context={"appArmorProfile": {"type": "Unconfined"}}),
+    _baseline("SELinux type", tells="seLinuxOptions", context={"seLinuxOptions": {"type": "spc_t"}}),
+    _baseline("SELinux user", tells="seLinuxOptions", context={"seLinuxOptions": {"user": "sysadm_u"}}),
+    _baseline("probe to a host", tells="lifecycle host", container={"livenessProbe": _HOST_PROBE}, since=34),
+    _baseline("lifecycle hook to a host", tells="lifecycle host", container=_HOST_HOOK, since=34),
 )
 
 RESTRICTED: tuple[Violation, ...] = (
-    Violation("runAsUser 0", "restricted", tells="runAsUser=0", context={"runAsUser": 0}),
-    Violation("runAsNonRoot not set", "restricted", tells="runAsNonRoot", unset=("runAsNonRoot",)),
-    Violation(
+    _restricted("runAsUser 0", tells="runAsUser=0", context={"runAsUser": 0}),
+    _restricted("runAsNonRoot not set", tells="runAsNonRoot", unset=("runAsNonRoot",)),
+    _restricted(
         "allowPrivilegeEscalation not set to false",
-        "restricted",
         tells="allowPrivilegeEscalation",
         unset=("allowPrivilegeEscalation",),
     ),
-    Violation("capabilities not dropped", "restricted", tells="unrestricted capabilities", unset=("capabilities",)),
-    Violation(
-        "capability CHOWN", "restricted", tells='"CHOWN"', context={"capabilities": {"drop": ["ALL"], "add": ["CHOWN"]}}
-    ),
-    Violation("seccomp not set", "restricted", tells="seccompProfile", unset=("seccompProfile",)),
-    Violation(
-        "volume type nfs",
-        "restricted",
-        tells='"nfs"',
-        spec={"volumes": [{"name": "far", "nfs": {"server": "192.0.2.1", "path": "/"}}]},
-    ),
-    Violation(
-        "volume type iscsi",
-        "restricted",
-        tells='"iscsi"',
-        spec={
-            "volumes": [
-                {"name": "far", "iscsi": {"targetPortal": "192.0.2.1:3260", "iqn": "iqn.2020-01.example:x", "lun": 0}}
-            ]
-        },
-    ),
+    _restricted("capabilities not dropped", tells="unrestricted capabilities", unset=("capabilities",)),
+    _capability("CHOWN", "restricted"),
+    _restricted("seccomp not set", tells="seccompProfile", unset=("seccompProfile",)),
+    _restricted("volume type nfs", tells='"nfs"', spec={"volumes": [{"name": "far", "nfs": _NFS}]}),
+    _restricted("volume type iscsi", tells='"iscsi"', spec={"volumes": [{"name": "far", "iscsi": _ISCSI}]}),
 )
 
 CONTAINER, INIT, SIDECAR = "a container", "an init container", "a sidecar"
 """The container types of a new pod. Ephemeral containers are added later, with a separate request."""
 
 
-def _compliant_pod(tenant: Tenant, position: str) -> Manifest:
-    """Returns a compliant pod with a compliant container of this type."""
-    if position == CONTAINER:
-        return pod(tenant)
-    fields = {"restartPolicy": "Always"} if position == SIDECAR else {}
-    return pod(tenant, initContainers=[container(tenant, "first", **fields)])
-
-
 @dataclass(frozen=True)
 class Variant:
-    """A violation in one container type: the compliant pod (the positive control) and the same pod with the
-    violation."""
+    """A violation in one container type: the compliant pod (the positive control), and the pod with the violation."""
 
     breach: Violation
     place: str
@@ -265,12 +218,9 @@ class Variant:
         return f"{self.breach.name} in {self.place}" if self.breach.in_container else self.breach.name
 
 
-def _first(key: str) -> Callable[[Manifest], Manifest]:
-    def first_container(manifest: Manifest) -> Manifest:
-        container: Manifest = manifest["spec"][key][0]
-        return container
-
-    return first_container
+def _tested_container(manifest: Manifest) -> Manifest:
+    container: Manifest = (manifest["spec"].get("initContainers") or manifest["spec"]["containers"])[0]
+    return container
 
 
 def variants(tenant: Tenant, breaches: Sequence[Violation], positions: Sequence[str], minor: int) -> Iterator[Variant]:
@@ -283,9 +233,11 @@ def variants(tenant: Tenant, breaches: Sequence[Violation], positions: Sequence[
                 continue
             if position == INIT and {"livenessProbe", "lifecycle"} & breach.container.keys():
                 continue  # a regular init container has neither probes nor hooks
-            compliant = _compliant_pod(tenant, position)
-            index = "containers" if position == CONTAINER else "initContainers"
-            yield Variant(breach, position, compliant, breach.into(compliant, _first(index)))
+            compliant = pod(tenant)
+            if position != CONTAINER:
+                fields = {"restartPolicy": "Always"} if position == SIDECAR else {}
+                compliant["spec"]["initContainers"] = [container(tenant, "first", **fields)]
+            yield Variant(breach, position, compliant, breach.into(compliant, _tested_container))
 
 
 def minor_of(version: str) -> int:

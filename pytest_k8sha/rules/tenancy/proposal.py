@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import yaml
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.rules.tenancy import bound_personas, namespace_owners, platform_evidence
-from pytest_k8sha.rules.tenancy.bound_personas import Bound, FoundPersona, slug
-from pytest_k8sha.rules.tenancy.namespace_owners import BY_NAME, BY_ROLES, NamespaceGroup
+from pytest_k8sha.rules.tenancy.bound_personas import FoundPersona, slug
+from pytest_k8sha.rules.tenancy.namespace_owners import BY_NAME, BY_ROLES
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
 if TYPE_CHECKING:
@@ -40,10 +42,9 @@ class ProposedTenant:
 
     def as_dict(self) -> dict[str, Any]:
         """The entry as `pytest_k8sha.rules.tenancy.mapping.Mapped` reads it."""
-        expects = {
-            **({"podSecurity": "restricted"} if self.restricted else {}),
-            **({"members": [*self.members]} if self.members else {}),
-        }
+        expects: dict[str, Any] = {"podSecurity": "restricted"} if self.restricted else {}
+        if self.members:
+            expects["members"] = [*self.members]
         return {
             "name": self.name,
             "namespaces": [*self.namespaces],
@@ -115,12 +116,12 @@ def propose(
     bound = bound_personas.subjects(bindings)
     grouping = namespace_owners.group(spaces, bound, label, platform)
     levels = {name_of(space): labels_of(space).get(ENFORCE) for space in spaces}
-    foreign = _shared(grouping.groups, bound)
+    subjects = [{s for name in entry.namespaces for s in bound.get(name, ())} for entry in grouping.groups]
+    foreign = {subject for subject, tenant_count in Counter(chain(*subjects)).items() if tenant_count > 1}
     names: set[str] = set()
     tenants = []
-    for entry in grouping.groups:
+    for entry, bound_subjects in zip(grouping.groups, subjects, strict=True):
         personas, members = bound_personas.personas(entry.namespaces, bound, foreign)
-        bound_subjects = {subject for name in entry.namespaces for subject in bound.get(name, ())}
         tenants.append(
             ProposedTenant(
                 name=_name(entry.owner.name, names),
@@ -143,16 +144,6 @@ def read(cluster: Cluster, label: str = "", platform: Mapping[str, str] | None =
     return propose(namespaces, bindings, label, platform or platform_evidence.platform_of(cluster, [label]))
 
 
-def _shared(groups: Iterable[NamespaceGroup], bound: Bound) -> set[str]:
-    """The subjects that are bound in the namespaces of several tenants."""
-    bound_so_far, shared = set[str](), set[str]()
-    for entry in groups:
-        bound_subjects = {subject for name in entry.namespaces for subject in bound.get(name, ())}
-        shared |= bound_subjects & bound_so_far
-        bound_so_far |= bound_subjects
-    return shared
-
-
 def _name(text: str, names_in_use: set[str]) -> str:
     """Returns an unused tenant name: a DNS label that starts with a letter."""
     label = slug(text) or "tenant"
@@ -165,8 +156,6 @@ def _name(text: str, names_in_use: set[str]) -> str:
     return name
 
 
-# --- the file --------------------------------------------------------------------------------------------------------
-
 HEAD = """\
 Proposed by `k8sha tenants find` for cluster {cluster}: read it, correct it, and keep it as tenants.yaml.
 Only the authenticator knows a user's groups: add them, because they affect RBAC.
@@ -175,11 +164,11 @@ A user called member-of-… is a placeholder that has the permissions of the gro
 
 def as_yaml(proposal: Proposal, cluster: str) -> str:
     """The mapping file, with comments that give the reasons."""
-    lines = [*_comments(HEAD.format(cluster=_plain(cluster)).splitlines()), "tenants:"]
+    lines = [*map(_comment, HEAD.format(cluster=_plain(cluster)).splitlines()), "tenants:"]
     for tenant in proposal.tenants:
         lines += entry_lines(tenant)
     if proposal.platform:
-        lines += ["", *_comments(["Namespaces that belong to no tenant. `*` stands for any text."]), "platform:"]
+        lines += ["", _comment("Namespaces that belong to no tenant. `*` stands for any text."), "platform:"]
         lines += [f"- {_flow(name)}  # {_plain(reason)}" for name, reason in proposal.platform.items()]
     return "\n".join(lines)
 
@@ -187,33 +176,26 @@ def as_yaml(proposal: Proposal, cluster: str) -> str:
 def entry_lines(tenant: ProposedTenant) -> list[str]:
     """One entry of the key ``tenants``."""
     data = tenant.as_dict()
-    lines = [
-        "",
-        *_comments([tenant.reason]),
-        f"- name: {_flow(tenant.name)}",
-        f"  namespaces: {_flow(data['namespaces'])}",
-    ]
-    if tenant.shared:
-        lines += _comments(
-            [f"not used as personas, since other tenants bind them too: {', '.join(tenant.shared)}"], "  "
-        )
+    lines = ["", _comment(tenant.reason), f"- name: {_flow(tenant.name)}", f"  namespaces: {_flow(data['namespaces'])}"]
+    if shared := ", ".join(tenant.shared):
+        lines.append(_comment(f"not used as personas, since other tenants bind them too: {shared}", "  "))
     lines.append("  personas:")
     for persona in tenant.personas:
-        lines += [*_comments([persona.reason], "    "), f"    {_flow(persona.role)}: {_flow(persona.as_dict())}"]
+        lines += [_comment(persona.reason, "    "), f"    {_flow(persona.role)}: {_flow(persona.as_dict())}"]
+    if tenant.members:
+        lines.append(
+            _comment("members have the roles of a persona: delete those who do not belong to the tenant", "  ")
+        )
     if "expects" in data:
-        if tenant.members:
-            lines += _comments(
-                ["members have the roles of a persona: delete those who do not belong to the tenant"], "  "
-            )
         lines.append(f"  expects: {_flow(data['expects'])}")
     if "promises" in data:
-        lines += _comments([f"without `namespaces`: users of {tenant.system} may create their own"], "  ")
+        lines.append(_comment(f"without `namespaces`: users of {tenant.system} may create their own", "  "))
         lines.append(f"  promises: {_flow(data['promises'])}")
     return lines
 
 
-def _comments(texts: Sequence[str], indent: str = "") -> list[str]:
-    return [f"{indent}# {_plain(text)}" for text in texts]
+def _comment(text: str, indent: str = "") -> str:
+    return f"{indent}# {_plain(text)}"
 
 
 def _plain(text: str) -> str:

@@ -133,13 +133,10 @@ def is_default_rule(rule: Object, subject: str, namespace: str) -> bool:
     public = PUBLIC_PATHS.union(*(distro.paths for distro in DEFAULT_PERMISSIONS))
     if any({*verbs} - {"get", "head"} or url.removeprefix("/").partition("/")[0] not in public for url in urls):
         return False
-    permissions = product(
-        verbs, rule.get("apiGroups") or [], rule.get("resources") or [], rule.get("resourceNames") or [""]
-    )
-    return all(
-        _is_default(Pair(verb, group, resource.partition("/")[0], resource.partition("/")[2], name), subject, namespace)
-        for verb, group, resource, name in permissions
-    )
+    parts = [resource.partition("/") for resource in rule.get("resources") or []]
+    permissions = product(verbs, rule.get("apiGroups") or [], parts, rule.get("resourceNames") or [""])
+    pairs = (Pair(verb, group, resource, sub, name) for verb, group, (resource, _, sub), name in permissions)
+    return all(_is_default(pair, subject, namespace) for pair in pairs)
 
 
 def _is_default(pair: Pair, subject: str, namespace: str) -> bool:
@@ -148,9 +145,7 @@ def _is_default(pair: Pair, subject: str, namespace: str) -> bool:
         return True
     if pair.resource == "podsecuritypolicies":  # removed in Kubernetes 1.25; EKS bound one to all users
         return True
-    if any(
-        distro.grants_by_default(pair.verb, pair.what, namespace, anonymous=anonymous) for distro in DEFAULT_PERMISSIONS
-    ):
+    if any(d.grants_by_default(pair.verb, pair.what, namespace, anonymous=anonymous) for d in DEFAULT_PERMISSIONS):
         return True
     # Add-ons publish their version or CA bundle to all users in a named ConfigMap.
     published = bool(namespace and pair.name) and pair.verb in READING and pair.resource == "configmaps"
@@ -181,8 +176,7 @@ def subjects_of(binding: Object) -> list[str]:
 
 
 def account_namespace(subject: str) -> str:
-    """Returns the namespace if the subject is its default service account or its group of all service accounts;
-    otherwise empty."""
+    """The namespace if the subject is its default service account or the group of all its accounts; otherwise empty."""
     match subject.split(":"):
         case ["Group system", "serviceaccounts", namespace] | ["User system", "serviceaccount", namespace, "default"]:
             return namespace

@@ -71,21 +71,15 @@ def quotas(cluster: Cluster, namespace: str) -> list[Quota]:
 
 
 def quota_of(item: Mapping[str, Any]) -> Quota:
-    """A quota from its object."""
     spec, status = item.get("spec") or {}, item.get("status") or {}
     expressions = (spec.get("scopeSelector") or {}).get("matchExpressions") or []
     class_expressions = [e for e in expressions if e.get("scopeName") == "PriorityClass" and e.get("operator") == "In"]
     hard: dict[str, Fraction] = {}
     for name, amount in (spec.get("hard") or {}).items():  # a quota may have both names of a resource
         _narrow(hard, {ALIASES.get(name, name): amount}, min)
-    return Quota(
-        name_of(item),
-        hard,
-        {ALIASES.get(k, k): parse(v) for k, v in (status.get("used") or {}).items()},
-        scoped=bool(spec.get("scopes") or expressions),
-        classes=frozenset(value for e in class_expressions for value in e.get("values") or ()),
-        scopes=scopes_of(spec),
-    )
+    used = {ALIASES.get(name, name): parse(amount) for name, amount in (status.get("used") or {}).items()}
+    classes = frozenset(value for e in class_expressions for value in e.get("values") or ())
+    return Quota(name_of(item), hard, used, bool(spec.get("scopes") or expressions), classes, scopes_of(spec))
 
 
 def bounded(namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | None = None) -> Iterator[Finding]:

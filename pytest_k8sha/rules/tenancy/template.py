@@ -55,13 +55,12 @@ def prepare(order: TenantOrder) -> tuple[TenantOrder, list[manifests.Manifest]]:
     filled = order
     if order.template:
         described = read(order.template / TENANT_FILE, values)
-        filled = order.model_copy(
-            update={
-                "namespaces": order.namespaces or described.namespaces,
-                "personas": {**described.personas, **order.personas},
-                "expects": order.expects or described.expects,
-            }
-        )
+        update = {
+            "namespaces": order.namespaces or described.namespaces,
+            "personas": {**described.personas, **order.personas},
+            "expects": order.expects or described.expects,
+        }
+        filled = order.model_copy(update=update)
         files = [p for p in sorted(order.template.rglob("*")) if p.suffix.lower() in SUFFIXES and p.name != TENANT_FILE]
     if files or order.overlays:
         from pytest_k8sha.rules.tenancy.network import policy
@@ -95,9 +94,7 @@ def read(path: Path, values: dict[str, str]) -> TenantFile:
 def describe(cluster: Cluster, order: TenantOrder, model: TenancyModel | None = None) -> Tenant:
     """Returns the tenant that a rendered spec describes. Sends no request."""
     namespaces = tuple(order.namespaces or [order.name])
-    personas = {
-        role: persona(cluster, role, persona_order, namespaces[0]) for role, persona_order in order.personas.items()
-    }
+    personas = {role: persona(cluster, role, entry, namespaces[0]) for role, entry in order.personas.items()}
     return Tenant(cluster, order.name, namespaces, personas, order=order, model=model)
 
 
@@ -111,15 +108,9 @@ def persona(
         connect = partial(impersonation.by_kubeconfig, cluster, str(persona_order.kubeconfig), persona_order.context)
     elif impersonated:
         connect = partial(impersonation.by_impersonation, cluster)
-    return Persona(
-        cluster,
-        role,
-        user=persona_order.user,
-        groups=tuple(persona_order.groups),
-        account=persona_order.serviceAccount,
-        namespace=namespace if persona_order.serviceAccount else "",
-        connect=connect,
-    )
+    user, groups, account = persona_order.user, tuple(persona_order.groups), persona_order.serviceAccount
+    home = namespace if account else ""
+    return Persona(cluster, role, user=user, groups=groups, account=account, namespace=home, connect=connect)
 
 
 def establish(cluster: Cluster, order: TenantOrder, model: TenancyModel | None = None) -> Tenant:

@@ -237,7 +237,6 @@ class Tenant:
     @property
     def promises(self) -> frozenset[str]:
         """The promised isolation, from `rules.tenancy.promises.PROMISES`; all of it if none is specified."""
-
         return frozenset((self.order.promises if self.order else None) or PROMISES)
 
     @property

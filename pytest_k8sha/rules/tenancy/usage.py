@@ -88,19 +88,11 @@ class Use:
 def uses(cluster: Cluster, tenants: Iterable[Tenant]) -> list[Use]:
     """Returns the usage of every quota in every namespace. Raises `ApiError` and `TransportError`."""
     return [
-        Use(
-            tenant.name,
-            namespace,
-            quota.name,
-            resource,
-            quota.used.get(resource, Fraction(0)),
-            hard,
-            counted=resource in quota.used,
-        )
+        Use(tenant.name, namespace, quota.name, name, quota.used.get(name, Fraction(0)), hard, name in quota.used)
         for tenant in tenants
         for namespace in tenant.namespaces
         for quota in quotas(cluster, namespace)
-        for resource, hard in sorted(quota.hard.items())
+        for name, hard in sorted(quota.hard.items())
         if hard
     ]
 

@@ -151,27 +151,23 @@ class BindingFixes:
             return len(owners(self._tenants, subject)) == 1 and not cluster_admin
         is_shared = is_add_on(namespace) or namespace in self._platform
         is_of_team = owners(self._tenants, subject) or (account_namespace(subject) and not is_shared)
-        return bool(is_of_team) and not is_system(namespace) and self._token_users(subject) == []
+        return bool(is_of_team) and not is_system(namespace) and not self._may_be_mounted(subject)
 
-    def _token_users(self, subject: str) -> list[str] | None:
-        """The workloads that mount a token of the account; None if that is unknown."""
+    def _may_be_mounted(self, subject: str) -> bool:
+        """Whether a workload mounts a token of the account, or that is unknown."""
         namespace, account = _account(subject)
-        if not namespace:
-            return []
         templates = pod_specs.read(self._cluster, namespace)
         if templates is None:
-            return None
+            return True
         accounts = self._cluster.snapshot.current("v1", "ServiceAccount", namespace)
         automount = {name_of(obj): obj.get("automountServiceAccountToken", True) for obj in accounts}
-        users = []
-        for name, template in templates.items():
-            spec = template["spec"]
+        for spec in (template["spec"] for template in templates.values()):
             runs_as = spec.get("serviceAccountName") or "default"
             sources = [s for v in spec.get("volumes") or () for s in (v.get("projected") or {}).get("sources") or ()]
             mounted = spec.get("automountServiceAccountToken", automount.get(runs_as, True))
             if account in {"", runs_as} and (mounted or any("serviceAccountToken" in source for source in sources)):
-                users.append(name)
-        return [name for name in users if not name.startswith("Pod ")] or users
+                return True
+        return False
 
     def _must_leave(self, subject: str, namespace: str, role: Object) -> bool:
         """Whether the subject should have none of the role's permissions here."""
@@ -248,10 +244,9 @@ def _grants_everything(rule: Object) -> bool:
 
 
 def _removal(binding: Object, removed: Sequence[str]) -> Change:
-    entries = [
-        (i, s) for i, s in enumerate(binding["subjects"]) if subjects_of({**binding, "subjects": [s]})[0] in removed
-    ]
-    if len(entries) == len(binding["subjects"]):
+    subjects = binding["subjects"]
+    entries = [(i, s) for i, s in enumerate(subjects) if subjects_of({**binding, "subjects": [s]})[0] in removed]
+    if len(entries) == len(subjects):
         return changes.delete(binding)
     steps: list[Object] = []
     for index, subject in reversed(entries):

@@ -30,10 +30,9 @@ def _read(cluster: Cluster, namespace: str) -> Templates | None:
     try:
         for api_version, kinds in CONTROLLERS.items():
             for kind in kinds:
-                for obj in cluster.snapshot.current(api_version, kind, namespace):
-                    if _creates_pods(obj):
-                        spec = obj["spec"]["jobTemplate"]["spec"] if kind == "CronJob" else obj["spec"]
-                        templates[f"{kind} {name_of(obj)}"] = spec["template"]
+                for obj in filter(_creates_pods, cluster.snapshot.current(api_version, kind, namespace)):
+                    spec = obj["spec"]["jobTemplate"]["spec"] if kind == "CronJob" else obj["spec"]
+                    templates[f"{kind} {name_of(obj)}"] = spec["template"]
         pods = cluster.snapshot.current("v1", "Pod", namespace)
     except K8shaError:
         return None

@@ -63,15 +63,13 @@ def _peak(cluster: Cluster, namespace: str) -> Counter[str]:
             desired["pods"] += replicas
             desired["persistentvolumeclaims"] += replicas * len(obj["spec"].get("volumeClaimTemplates") or ())
     desired["pods"] += sum(scales.values())
-    desired["pods"] += sum(
-        job["spec"]["jobTemplate"]["spec"].get("parallelism", 1) for job in current("batch/v1", "CronJob", namespace)
-    )
+    jobs = [cron["spec"]["jobTemplate"]["spec"] for cron in current("batch/v1", "CronJob", namespace)]
+    desired["pods"] += sum(job.get("parallelism", 1) for job in jobs)
     services = [service["spec"] for service in current("v1", "Service", namespace)]
-    return desired | Counter(
-        {
-            "pods": sum(not is_terminated(pod) for pod in current("v1", "Pod", namespace)),
-            "persistentvolumeclaims": len(current("v1", "PersistentVolumeClaim", namespace)),
-            "services.loadbalancers": sum(spec.get("type") == "LoadBalancer" for spec in services),
-            "services.nodeports": sum("nodePort" in port for spec in services for port in spec.get("ports") or ()),
-        }
-    )
+    existing = {
+        "pods": sum(not is_terminated(pod) for pod in current("v1", "Pod", namespace)),
+        "persistentvolumeclaims": len(current("v1", "PersistentVolumeClaim", namespace)),
+        "services.loadbalancers": sum(spec.get("type") == "LoadBalancer" for spec in services),
+        "services.nodeports": sum("nodePort" in port for spec in services for port in spec.get("ports") or ()),
+    }
+    return desired | Counter(existing)

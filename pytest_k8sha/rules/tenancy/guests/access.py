@@ -68,14 +68,11 @@ class Access:
 
     def at(self, url: str, server_name: str = "") -> Access:
         """Returns the same credentials for another URL. ``server_name`` is the name in the server's certificate."""
-        return replace(
-            self, server={**self.server, "server": url, **({"tls-server-name": server_name} if server_name else {})}
-        )
+        tls = {"tls-server-name": server_name} if server_name else {}
+        return replace(self, server={**self.server, "server": url, **tls})
 
     def client(self, host: Cluster, guard: Guard, identity: str) -> Client:
-        from pytest_k8sha.clusters.kube.client import (
-            Client,  # here: every command that reads a fleet imports this module
-        )
+        from pytest_k8sha.clusters.kube.client import Client  # here: each command with a fleet imports this module
 
         config = {"clusters": [{"cluster": dict(self.server)}], "users": [{"user": dict(self.user)}]}
         connector = kubeconfig.Context(identity, config).connector(host.private)

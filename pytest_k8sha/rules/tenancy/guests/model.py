@@ -119,9 +119,8 @@ class GuestModel(ABC):
                 value=order.name or None,
                 remedy="set `template`, or set `existing: true` for a guest that exists",
             )
-        filled, _ = template.prepare(
-            order.model_copy(update={"name": order.name or nonce("guest"), "template": folder})
-        )
+        order = order.model_copy(update={"name": order.name or nonce("guest"), "template": folder})
+        filled, _ = template.prepare(order)
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
 
     def create(self, cluster: Cluster, order: TenantOrder) -> Guest:
@@ -163,26 +162,21 @@ class GuestModel(ABC):
 
     def delete(self, tenant: Tenant) -> None:
         """Deletes the guest's object first and waits for it, because its finalizers need the other objects."""
-        guest = self._as_guest(tenant)
-        if guest.options.existing:
-            raise UsageError("an existing guest cannot be deleted", value=guest.name)
-        obj = self.find(guest)
-        if obj and labels_of(obj).get(LABEL_RUN) == guest.cluster.run.id:
-            metadata = obj["metadata"]
-            self._resource(guest.cluster).delete(guest.name, metadata.get("namespace", ""), missing_ok=True)
-            eventually(lambda: self.find(guest) is None, what=f"{guest} is deleted", timeout=guest.options.timeout)
-        for namespace in filter(guest.cluster.guard.owns, guest.namespaces):
-            guest.cluster.delete_namespace(namespace, wait=False)
+        if not isinstance(tenant, Guest):
+            raise UsageError(f"the model {self.name} did not create this tenant", value=tenant.name)
+        if tenant.options.existing:
+            raise UsageError("an existing guest cannot be deleted", value=tenant.name)
+        obj, host = self.find(tenant), tenant.cluster
+        if obj and labels_of(obj).get(LABEL_RUN) == host.run.id:
+            self._resource(host).delete(tenant.name, obj["metadata"].get("namespace", ""), missing_ok=True)
+            eventually(lambda: self.find(tenant) is None, what=f"{tenant} is deleted", timeout=tenant.options.timeout)
+        for namespace in filter(host.guard.owns, tenant.namespaces):
+            host.delete_namespace(namespace, wait=False)
 
     def find(self, guest: Guest) -> Object | None:
         """Returns the host's object of the guest. Raises `EnvironmentFailure` if the host does not serve its kind."""
         resource = self._resource(guest.cluster)
         return resource.find(guest.name, guest.namespace if resource.kind.namespaced else "")
-
-    def _as_guest(self, tenant: Tenant) -> Guest:
-        if not isinstance(tenant, Guest):
-            raise UsageError(f"the model {self.name} did not create this tenant", value=tenant.name)
-        return tenant
 
     def _resource(self, host: Cluster) -> Resource:
         for _ in range(2):

@@ -82,8 +82,7 @@ def submit(session: GuestSession, pod: Object) -> Outcome:
 
 
 def populate(session: GuestSession) -> None:
-    """Leaves objects in the guest that its system may copy to the host. Raises `WaitTimeout` if its pod does not
-    arrive."""
+    """Leaves objects in the guest that its system may copy to the host. Raises `WaitTimeout` if no pod arrives."""
     session.create_cluster_objects(nonce("k8sha"))
     if session.guest.model.shares_nodes:
         namespace = session.create_namespace()

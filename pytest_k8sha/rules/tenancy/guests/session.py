@@ -35,9 +35,8 @@ class GuestSession:
         owner of an existing guest has not allowed it, or if the guest does not serve the kind."""
         guest, resource = self.guest, self.client.resource(manifest["apiVersion"], manifest["kind"])
         if guest.options.existing and not guest.order.allowProbes:
-            raise NotEvaluated(
-                "the check creates objects in the guest", remedy="set `allowProbes: true` for the tenant"
-            )
+            remedy = "set `allowProbes: true` for the tenant"
+            raise NotEvaluated("the check creates objects in the guest", remedy=remedy)
         path, entry = resource.kind.path("", name_of(manifest)), 0
         if guest.options.existing:  # a guest of the run is deleted with all of its objects
             details = {"of": GUEST_OBJECT, "tenant": guest.order.model_dump(mode="json"), "path": path}

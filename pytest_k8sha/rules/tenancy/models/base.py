@@ -28,7 +28,6 @@ def promised(order: TenantOrder, made: Iterable[str]) -> list[str]:
     allowed = sorted(made)
     for promise in order.promises:
         if promise not in allowed:
-            raise UsageError(
-                f"tenant {order.name}: the model {order.model} makes no such promise", value=promise, allowed=allowed
-            )
+            message = f"tenant {order.name}: the model {order.model} makes no such promise"
+            raise UsageError(message, value=promise, allowed=allowed)
     return sorted(order.promises) or allowed

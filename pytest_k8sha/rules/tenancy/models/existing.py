@@ -55,21 +55,16 @@ class ExistingModel:
             raise UsageError("allowProbes must be set for each tenant in the mapping file", value=str(options.mapping))
         if order.namespaces or order.personas:
             raise UsageError("namespaces and personas must be set in the mapping file", value=str(options.mapping))
-        tenants = [mapping.order_of(tenant) for tenant in mapping.read(options.mapping)]
-        if order.name:
-            tenants = [tenant for tenant in tenants if tenant.name == order.name]
-            if not tenants:
-                names = [tenant.name for tenant in mapping.read(options.mapping)]
-                raise UsageError(f"{options.mapping} has no such tenant", value=order.name, allowed=names)
-        return [
-            self._filled(tenant.model_copy(update={"promises": tenant.promises or order.promises}))
-            for tenant in tenants
-        ]
+        mapped = [mapping.order_of(tenant) for tenant in mapping.read(options.mapping)]
+        tenants = [tenant for tenant in mapped if not order.name or tenant.name == order.name]
+        if not tenants:
+            names = [tenant.name for tenant in mapped]
+            raise UsageError(f"{options.mapping} has no such tenant", value=order.name, allowed=names)
+        return [self._filled(t.model_copy(update={"promises": t.promises or order.promises})) for t in tenants]
 
     def _filled(self, order: TenantOrder) -> TenantOrder:
-        return order.model_copy(
-            update={"namespaces": order.namespaces or [order.name], "promises": promised(order, self.promises)}
-        )
+        update = {"namespaces": order.namespaces or [order.name], "promises": promised(order, self.promises)}
+        return order.model_copy(update=update)
 
     def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
         """Verifies that the tenant matches its description. Raises `EnvironmentFailure` with all mismatches."""

@@ -1,5 +1,4 @@
-"""The default model: a tenant is a set of namespaces with roles, quotas, limits and policies, created from a template
-directory."""
+"""The default model: a tenant is a set of namespaces with roles, quotas, limits and policies from a template."""
 
 from __future__ import annotations
 

@@ -69,9 +69,7 @@ class OperatedModel(ABC):
         update: dict[str, Any] = {"name": order.name or nonce("tenant"), "template": order.template or self.folder}
         filled, objects = template.prepare(order.model_copy(update=update))
         listed = [name_of(obj) for obj in objects if built_in(obj) == "Namespace"]
-        problems = [
-            f"tenant.yaml does not list the Namespace {name}" for name in listed if name not in filled.namespaces
-        ]
+        problems = [f"tenant.yaml does not list the Namespace {n}" for n in listed if n not in filled.namespaces]
         if problems := [*problems, *self.template_problems(filled, self.main_objects(objects))]:
             raise FileProblems([FileProblem(str(filled.template), 0, "", problem) for problem in problems])
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
@@ -102,7 +100,6 @@ class OperatedModel(ABC):
         return template.describe(cluster, order, self)
 
     def main_objects(self, objects: Sequence[Object]) -> list[Object]:
-        """Returns the objects of the operator's main kind."""
         return [obj for obj in objects if (obj["apiVersion"], obj["kind"]) == (self.api_version, self.kind)]
 
     def template_problems(self, order: TenantOrder, main: Sequence[Object]) -> list[str]:

@@ -40,13 +40,9 @@ class Models:
         for model in [*built_in, *extra]:
             if models.get(model.name, model) is not model:
                 raise UsageError("two tenancy models have the same name", value=model.name)
-            unknown = sorted(model.promises - PROMISES.keys())
-            if unknown:
-                raise UsageError(
-                    f"the tenancy model {model.name} declares an unknown promise",
-                    value=", ".join(unknown),
-                    allowed=PROMISES,
-                )
+            if unknown := ", ".join(sorted(model.promises - PROMISES.keys())):
+                message = f"the tenancy model {model.name} declares an unknown promise"
+                raise UsageError(message, value=unknown, allowed=PROMISES)
             models[model.name] = model
         self._models = models | self._models
 
@@ -84,12 +80,10 @@ class Models:
         if problems:
             raise FileProblems(dict.fromkeys(problems))
         names = [order.name for order in prepared]
-        duplicates = [name for name in names if names.count(name) > 1]
-        if duplicates:
+        if duplicates := [name for name in names if names.count(name) > 1]:
             raise UsageError("two tenants have the same name", value=duplicates[0])
         namespaces = [namespace for order in prepared for namespace in order.namespaces]
-        shared = [namespace for namespace in namespaces if namespaces.count(namespace) > 1]
-        if shared:
+        if shared := [namespace for namespace in namespaces if namespaces.count(namespace) > 1]:
             raise UsageError("two tenants share a namespace, so they cannot be isolated", value=shared[0])
         return prepared
 

@@ -3,7 +3,7 @@ controller creates its objects."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -57,9 +57,8 @@ class TenantCrdModel:
         return str(bundled("fixtures", "tenants", "tenant-crd"))
 
     def prepare(self, order: TenantOrder) -> list[TenantOrder]:
-        update: dict[str, Any] = {} if order.name else {"name": nonce("tenant")}
-        if order.template is None:
-            update["template"] = bundled("fixtures", "tenants", "tenant-crd")
+        folder = order.template or bundled("fixtures", "tenants", "tenant-crd")
+        update = {"name": order.name or nonce("tenant"), "template": folder}
         filled, objects = template.prepare(order.model_copy(update=update))
         written = self._object(filled, objects)
         spec = normalized(written, filled.namespaces)["spec"]
@@ -178,7 +177,6 @@ def _expectations(tenant: Object) -> Expectations:
 
 def messages(status: Object) -> str:
     """Formats the conditions of a status."""
-    lines = [
-        f"{c.get('type')}={c.get('status')} {redact_text(c.get('message', ''))}" for c in status.get("conditions") or []
-    ]
+    conditions = status.get("conditions") or []
+    lines = (f"{c.get('type')}={c.get('status')} {redact_text(c.get('message', ''))}" for c in conditions)
     return "; ".join(lines) or "no condition"

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.grouping import grouped
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -30,9 +31,7 @@ def normalized(tenant: Object, namespaces: Sequence[str]) -> Object:
     if not has_handbook_schema(tenant):
         return tenant
     spec, status = tenant["spec"], tenant.get("status") or {}
-    users: dict[str, list[Object]] = {}
-    for user in spec.get("users") or []:
-        users.setdefault(user.get("role", ""), []).append({"kind": "User", "name": user.get("email", "")})
+    users = grouped((u.get("role", ""), {"kind": "User", "name": u.get("email", "")}) for u in spec.get("users") or [])
     return {
         **tenant,
         "spec": {
