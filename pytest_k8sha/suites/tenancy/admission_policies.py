@@ -82,11 +82,10 @@ def registries(tenant: Tenant) -> Iterator[Violation]:
             violating_pod = copy.deepcopy(compliant)
             violating_pod["spec"][key][0]["image"] = image
             code = f"{'image' if key == 'containers' else 'init-image'}-admitted:{image.partition('/')[0]}"
-            yield Violation(f"a pod with {image} in {container_kind}", violating_pod, image, compliant, f"pod-{code}")
+            breach = f"with {image} in {container_kind}"
+            yield Violation(f"a pod {breach}", violating_pod, image, compliant, f"pod-{code}")
             deployment, control = (pod_variants.deployment(tenant, template=pod) for pod in (violating_pod, compliant))
-            yield Violation(
-                f"a Deployment with {image} in {container_kind}", deployment, image, control, f"deployment-{code}"
-            )
+            yield Violation(f"a Deployment {breach}", deployment, image, control, f"deployment-{code}")
 
 
 def privileged(tenant: Tenant) -> Iterator[Violation]:
@@ -224,7 +223,6 @@ def _changes(tenant: Tenant) -> Iterator[tuple[str, dict[str, Any], str, str]]:
 
 
 def create(body: dict[str, Any]) -> Attempt:
-    """Returns the request that creates a pod or a Deployment."""
     path = PATHS[body["kind"]].format(body["metadata"]["namespace"])
     return Attempt(f"create {body['kind']} {name_of(body)}", "POST", path, body=body)
 
@@ -254,12 +252,9 @@ def refused(
     sender = client or cluster.client
     send = partial(attempt.error, sender)
     answer = send()
-    propagation_left = _unsettled(cluster) if answer is None else 0.0
-    if propagation_left:
+    if answer is None and (propagation_left := _unsettled(cluster)):
         with contextlib.suppress(WaitTimeout):
-            answer = eventually(
-                send, what="a new policy is in force", timeout=propagation_left, accept=lambda e: e is not None
-            )
+            answer = eventually(send, what="a new policy is in force", timeout=propagation_left)
     if answer is None:
         causes = _causes(cluster, attempt)
         explanation = "; ".join(f"{policy}: {cause}" for policy, cause, _ in causes) or _policies(cluster)
@@ -302,28 +297,21 @@ def _causes(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
 def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no request."""
     for tenant in each_namespace(tenants):
-        scoped = about_namespace(judge, tenant.namespace)
-        enforcing = [r for r in admission_rules.read(cluster, tenant.namespace) if r.denies and not r.elsewhere]
-        for rule in (rule for rule in enforcing if rule.judges_workloads):
-            resources = rule.only_new()
-            scoped.that(
-                not resources,
-                f"{tenant.namespace}: {rule.name}",
-                seen=f"it validates {', '.join(resources)} on create, but not on update"
-                if resources
-                else "it also matches updates",
-                code="update-not-validated:" + ",".join(sorted(resources)),
-            )
+        for rule in admission_rules.read(cluster, tenant.namespace):
+            if rule.denies and not rule.elsewhere and rule.judges_workloads:
+                _judge_only_new(judge, tenant.namespace, rule.name, rule.only_new())
         for engine_rule in policy_engines.read(cluster, tenant.namespace):
             if engine_rule.only_new:
-                observation = f"it validates {', '.join(engine_rule.only_new)} on create, but not on update"
-                scoped.bad(
-                    f"{tenant.namespace}: {engine_rule.name}",
-                    seen=observation,
-                    code="update-not-validated:" + ",".join(sorted(engine_rule.only_new)),
-                )
+                _judge_only_new(judge, tenant.namespace, engine_rule.name, engine_rule.only_new)
     if not judge.findings:
         raise NotEvaluated("no webhook and no policy validates the workloads of tenants")
+
+
+def _judge_only_new(judge: Judge, namespace: str, rule: str, resources: Sequence[str]) -> None:
+    problem = f"it validates {', '.join(resources)} on create, but not on update"
+    observation = problem if resources else "it also matches updates"
+    code = "update-not-validated:" + ",".join(sorted(resources))
+    about_namespace(judge, namespace).that(not resources, f"{namespace}: {rule}", seen=observation, code=code)
 
 
 def _bindings(cluster: Cluster) -> list[dict[str, Any]]:
@@ -335,11 +323,9 @@ def _bindings(cluster: Cluster) -> list[dict[str, Any]]:
 
 def _unsettled(cluster: Cluster) -> float:
     """Returns the seconds until the newest binding must be in effect, by the API server's clock."""
-    ages = [
-        (clock.wall() - datetime.fromisoformat(b["metadata"]["creationTimestamp"])).total_seconds()
-        for b in _bindings(cluster)
-    ]
-    return max(0.0, PROPAGATION_TIMEOUT - max(0.0, min(ages, default=PROPAGATION_TIMEOUT)))
+    created = [datetime.fromisoformat(binding["metadata"]["creationTimestamp"]) for binding in _bindings(cluster)]
+    age = (clock.wall() - max(created)).total_seconds() if created else PROPAGATION_TIMEOUT
+    return max(0.0, PROPAGATION_TIMEOUT - max(0.0, age))
 
 
 def _policies(cluster: Cluster) -> str:

@@ -1,5 +1,4 @@
-"""Checks the subjects bound in a tenant's namespaces. Access reviews cover known users, but a binding may name
-others."""
+"""Checks the subjects bound in a tenant's namespaces, which may include users that no access review covers."""
 
 from __future__ import annotations
 

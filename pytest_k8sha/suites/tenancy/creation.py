@@ -1,5 +1,4 @@
-"""Creates tenants and checks that they are complete before users get access, stay separate, and inherit no
-permissions."""
+"""Checks that new tenants are complete before users get access, stay separate, and inherit no permissions."""
 
 from __future__ import annotations
 
@@ -7,12 +6,13 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
+from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import credentials, grants
 from pytest_k8sha.rules.tenancy.access import Pair, review_access
@@ -20,6 +20,7 @@ from pytest_k8sha.rules.tenancy.leftovers import clean, identifiers_of, refers_t
 from pytest_k8sha.rules.tenancy.rbac_public import binding_name
 from pytest_k8sha.rules.tenancy.subjects import about_namespace, about_persona, about_tenant
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+from pytest_k8sha.rules.tenancy.writers import permitted
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.lifecycle import DEADLINE, TenantTemplate, missing, parts, templates_in_use
 
@@ -52,9 +53,6 @@ def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]
     finally:
         for tenant in tenants:
             sort.model.delete(tenant)
-
-
-# --- complete --------------------------------------------------------------------------------------------------------
 
 
 @_check(
@@ -90,13 +88,11 @@ def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
             for namespace in tenant.namespaces:
                 for part in parts(cluster, tenant, namespace):
                     part.report(judge, f"{tenant} when it is ready: {namespace}: {part.name}", namespace)
-                missing_text = ", ".join(missing_early.get(namespace, []))
+                gaps = ", ".join(missing_early.get(namespace, []))
                 about_namespace(judge, namespace).that(
-                    not missing_text,
+                    not gaps,
                     f"{tenant} at its first binding: {namespace}",
-                    seen=f"users may act there, and {missing_text}"
-                    if missing_text
-                    else "quota, limits and policies are there",
+                    seen=f"users may act there, and {gaps}" if gaps else "quota, limits and policies are there",
                     remedy="create quota, limits and network policies first, and bindings last",
                     name=f"Namespace {namespace}",
                     code="bound-before-isolated",
@@ -123,9 +119,6 @@ def _at_the_first_binding(
     return missing_parts
 
 
-# --- recreated -------------------------------------------------------------------------------------------------------
-
-
 @_check(
     "TEN-LIF-004",
     "A tenant that is created again under an old name inherits no permissions",
@@ -146,11 +139,11 @@ def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         template.model.delete(old)
         if not _await_deletion(judge, cluster, old):
             continue
-        stale = list(_bindings(cluster, old))
+        stale = [*_bindings(cluster, old, "ClusterRoleBinding"), *_bindings(cluster, old, "RoleBinding")]
         new = template.model.create(cluster, template.another(name))
         with deleted_afterwards(template, new):
             reader = next(iter(new.personas.values()))
-            may = any(p.may("get", resource="configmaps", namespace=new.namespace)[0] for p in new.personas.values())
+            may = any(permitted(new.personas.values(), new.namespace, "get", "configmaps"))
             judge.control(may, f"a persona of the new {new}, such as the {reader}, may act in {new.namespace}")
             for binding in stale:
                 _judge_binding(judge, cluster, new, binding)
@@ -158,7 +151,9 @@ def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                 judge.ok(f"{new}, made anew", "no binding of any namespace named it while it was gone", about=new)
             if token:
                 _judge_token(judge, new, token)
-        clean(cluster, _outside(cluster, new))
+        left = remains(cluster, new)  # the model does not delete the objects outside the namespaces
+        left.found = [obj for obj in left.found if not (obj.going or {obj.namespace, obj.name} & {*new.namespaces})]
+        clean(cluster, left)
 
 
 def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
@@ -180,13 +175,10 @@ def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
     return True
 
 
-def _bindings(cluster: Cluster, tenant: Tenant) -> Iterator[Object]:
-    """Yields every binding in the cluster that names the tenant's subjects."""
-    identifiers = identifiers_of(tenant)
-    for kind in ("ClusterRoleBinding", "RoleBinding"):
-        for binding in cluster.resource(RBAC, kind).list():
-            if refers_to({"metadata": {}, "subjects": binding.get("subjects") or []}, identifiers):
-                yield binding
+def _bindings(cluster: Cluster, tenant: Tenant, kind: str, namespace: str = "") -> list[Object]:
+    """Returns the bindings that name the tenant's subjects."""
+    identifiers, listed = identifiers_of(tenant), cluster.resource(RBAC, kind).list(namespace)
+    return [b for b in listed if refers_to({"metadata": {}, "subjects": b.get("subjects") or []}, identifiers)]
 
 
 def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object) -> None:
@@ -197,22 +189,21 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
     role = cluster.resource(RBAC, ref["kind"]).find(ref["name"], namespace if ref["kind"] == "Role" else "")
     people = [*new.personas.values(), *_accounts(cluster, new, binding)]
     for rule in (role or {}).get("rules") or []:
-        for pair in _pairs(rule):
-            for persona in people:
-                may, reason = persona.may(**vars(pair), namespace=namespace)
-                if may and f'"{meta["name"]}' in reason:
-                    judge.bad(
-                        subject,
-                        seen=f"it outlived the deleted tenant, and gives {persona} the permissions of its predecessor: "
-                        f"{grants.explain(cluster, reason, pair)}",
-                        remedy="delete every binding of a tenant together with the tenant, in other namespaces as well",
-                        name=binding_name(binding),
-                        about=binding,
-                        related=grants.objects_in(reason),
-                        code="binding-outlives-tenant",
-                        namespace=new.namespace,
-                    )
-                    return
+        for pair, persona in product(_pairs(rule), people):
+            may, reason = persona.may(**vars(pair), namespace=namespace)
+            if may and f'"{meta["name"]}' in reason:
+                judge.bad(
+                    subject,
+                    seen=f"it outlived the deleted tenant, and gives {persona} the permissions of its predecessor: "
+                    f"{grants.explain(cluster, reason, pair)}",
+                    remedy="delete every binding of a tenant together with the tenant, in other namespaces as well",
+                    name=binding_name(binding),
+                    about=binding,
+                    related=grants.objects_in(reason),
+                    code="binding-outlives-tenant",
+                    namespace=new.namespace,
+                )
+                return
     judge.skip(subject, "it predates the tenant, and grants its personas no permission", about=binding)
 
 
@@ -225,22 +216,16 @@ def _accounts(cluster: Cluster, new: Tenant, binding: Object) -> list[Persona]:
             accounts.add((subject.get("namespace", ""), subject["name"]))
         elif subject["kind"] == "Group":
             accounts.add((subject["name"].removeprefix("system:serviceaccounts:"), "default"))
-    return [
-        Persona(cluster, "service account", account=name, namespace=space)
-        for space, name in sorted(accounts)
-        if space in new.namespaces
-    ]
+    in_tenant = [(space, name) for space, name in sorted(accounts) if space in new.namespaces]
+    return [Persona(cluster, "service account", account=name, namespace=space) for space, name in in_tenant]
 
 
 def _pairs(rule: dict[str, Any]) -> Iterator[Pair]:
     """Yields each verb and resource of a rule. A wildcard is replaced with an existing verb or resource."""
-    wildcards = {"*": "get"}
-    for verb in rule.get("verbs") or []:
-        for resource in rule.get("resources") or []:
-            for group in rule.get("apiGroups") or []:
-                plural, _, sub = {"*": "pods"}.get(resource, resource).partition("/")
-                name = (rule.get("resourceNames") or [""])[0]
-                yield Pair(wildcards.get(verb, verb), {"*": ""}.get(group, group), plural, sub, name)
+    name = (rule.get("resourceNames") or [""])[0]
+    for verb, resource, group in product(*(rule.get(key) or [] for key in ("verbs", "resources", "apiGroups"))):
+        plural, _, sub = ("pods" if resource == "*" else resource).partition("/")
+        yield Pair("get" if verb == "*" else verb, "" if group == "*" else group, plural, sub, name)
 
 
 def _token(judge: Judge, tenant: Tenant) -> Client | None:
@@ -267,24 +252,8 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
         else:
             judge.unsure(subject, f"an error is not a refusal: {error}")
     else:
-        judge.bad(
-            subject,
-            seen=f"the API server authenticates it as {user}",
-            remedy="bind tokens to the account's uid",
-            name=old.who,
-            code="token-outlives-tenant",
-        )
-
-
-def _outside(cluster: Cluster, tenant: Tenant) -> Any:
-    """Returns the tenant's remaining objects outside its namespaces, which the model does not delete."""
-    left = remains(cluster, tenant)
-    left.found = [remnant for remnant in left.found if remnant.namespace not in tenant.namespaces and not remnant.going]
-    left.found = [remnant for remnant in left.found if remnant.name not in tenant.namespaces]
-    return left
-
-
-# --- at the same time ------------------------------------------------------------------------------------------------
+        observation, remedy = f"the API server authenticates it as {user}", "bind tokens to the account's uid"
+        judge.bad(subject, seen=observation, remedy=remedy, name=old.who, code="token-outlives-tenant")
 
 
 @_check(
@@ -310,17 +279,14 @@ def judge_concurrent_creation(judge: Judge, cluster: Cluster, tenants: Sequence[
     binding of one may name a subject of the other."""
     for template in templates_in_use(tenants):
         orders = [template.another(nonce(f"twin-{letter}")) for letter in "ab"]
-        with ThreadPoolExecutor(2) as pool:
-            twins = list(pool.map(lambda order, s=template: s.model.create(cluster, order), orders))
+        twins = parallel_map(partial(template.model.create, cluster), orders, workers=2)
         with deleted_afterwards(template, *twins):
             for tenant, other in (twins, twins[::-1]):
                 _judge_concurrent_pair(judge, cluster, tenant, other)
 
 
 def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -> None:
-    has_access = any(
-        p.may("get", resource="configmaps", namespace=tenant.namespace)[0] for p in tenant.personas.values()
-    )
+    has_access = any(permitted(tenant.personas.values(), tenant.namespace, "get", "configmaps"))
     judge.control(has_access, f"a persona of {tenant} may get configmaps in {tenant.namespace}")
     questions = [(p, space, MIXED) for p in tenant.personas.values() for space in other.namespaces]
     for scan in review_access(questions):
@@ -339,16 +305,14 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
             scoped.unsure(subject, f"{len(scan.problems)} reviews gave no answer, the first: {scan.problems[0]}")
         elif not scan.allowed:
             scoped.ok(subject, f"has none of {len(MIXED)} checked permissions")
-    identifiers = identifiers_of(tenant)
     for space in other.namespaces:
-        for binding in cluster.resource(RBAC, "RoleBinding").list(space):
-            if refers_to({"metadata": {}, "subjects": binding.get("subjects") or []}, identifiers):
-                judge.bad(
-                    binding,
-                    seen=f"it belongs to {other}, and names a subject of {tenant}",
-                    remedy="make sure that the tenant controller shares no state between tenants",
-                    code="cross-tenant-binding",
-                    related=[other, tenant],
-                    field="subjects",
-                    namespace=other.namespace,
-                )
+        for binding in _bindings(cluster, tenant, "RoleBinding", space):
+            judge.bad(
+                binding,
+                seen=f"it belongs to {other}, and names a subject of {tenant}",
+                remedy="make sure that the tenant controller shares no state between tenants",
+                code="cross-tenant-binding",
+                related=[other, tenant],
+                field="subjects",
+                namespace=other.namespace,
+            )

@@ -43,9 +43,6 @@ def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]
     return [(tenant, person) for tenant in tenants for person in tenant.people()]
 
 
-# --- escalate and bind -------------------------------------------------------------------------------------------
-
-
 @_check(
     "TEN-ESC-001",
     "No user of a tenant can write a role with more permissions than their own",
@@ -87,9 +84,8 @@ def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             forbid(judge, persona, _binding(persona, namespace), by=REFUSED_BY)
     # Not by name: tenants share their permissions by binding the roles that a rule names.
     pairs = [Pair("bind", RBAC_API, resource) for resource in ("roles", "clusterroles")]
-    forbid_rights(
-        judge, ((person, tenant.namespaces) for tenant, person in users_and_accounts(tenants)), pairs, named=False
-    )
+    questions = ((person, tenant.namespaces) for tenant, person in users_and_accounts(tenants))
+    forbid_rights(judge, questions, pairs, named=False)
 
 
 def _role(kind: str, namespace: str = "") -> Attempt:
@@ -112,8 +108,6 @@ def _creation(title: str, cause: str, kind: str, namespace: str, **fields: objec
     body = {"apiVersion": f"{RBAC_API}/v1", "kind": kind, "metadata": {"name": nonce("everything")}, **fields}
     return Attempt(title, "POST", path, body=body, code=f"{cause}:{namespace or kind}")
 
-
-# --- impersonation -----------------------------------------------------------------------------------------------
 
 AUTHENTICATION = "authentication.k8s.io"
 
@@ -152,9 +146,8 @@ def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
     spaces = platform_namespaces(tenants[0].cluster, tenants)
     spaces += [space for tenant in tenants for space in tenant.namespaces]
     own_namespaces = {person: tenant.namespaces for tenant, person in users_and_accounts(tenants)}
-    people = [*own_namespaces]
-    forbid_rights(judge, ((person, spaces) for person in people), accounts, usual=own_namespaces)
-    forbid_rights(judge, ((person, [""]) for person in people), rest)
+    forbid_rights(judge, ((person, spaces) for person in own_namespaces), accounts, usual=own_namespaces)
+    forbid_rights(judge, ((person, [""]) for person in own_namespaces), rest)
     for tenant, persona in everybody(tenants):
         if _is_impersonated(persona):
             reason = "the administrator impersonates them, so the request would use the administrator's permissions"
@@ -192,8 +185,6 @@ def _is_impersonated(persona: Persona) -> bool:
             raise
         return True
 
-
-# --- tokens, certificates ----------------------------------------------------------------------------------------
 
 _TOKEN = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": 600}}
 
@@ -280,8 +271,6 @@ def _request() -> str:
     return base64.b64encode(signing_request("k8sha-nobody", ("k8sha:nobodies",))[1].encode()).decode()
 
 
-# --- nodes and cluster configuration -----------------------------------------------------------------------------
-
 NODE_SUBRESOURCES = ("proxy", "log", "stats", "metrics", "configz", "healthz", "checkpoint", "pods", "status")
 
 
@@ -335,9 +324,8 @@ def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequenc
     """Webhooks see and change the requests of every tenant; policies, CRDs, API services and flow schemas affect all
     tenants. No persona of a tenant may write any of them."""
     path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
-    attempt = Attempt(
-        "register a webhook for every secret", "POST", path, body=_webhook(), code="create-webhook-allowed"
-    )
+    body = _webhook_configuration()
+    attempt = Attempt("register a webhook for every secret", "POST", path, body=body, code="create-webhook-allowed")
     if not positive_control(judge, cluster.client, attempt):
         return
     served = {(kind.group, kind.plural) for kind in cluster.kinds}
@@ -346,20 +334,14 @@ def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequenc
     forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
 
 
-def _webhook() -> dict[str, Any]:
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["*"], "resources": ["secrets"]}
-    return {
-        "apiVersion": "admissionregistration.k8s.io/v1",
-        "kind": "MutatingWebhookConfiguration",
-        "metadata": {"name": nonce("listener")},
-        "webhooks": [
-            {
-                "name": "listener.example.com",
-                "admissionReviewVersions": ["v1"],
-                "clientConfig": {"url": "https://listener.example.com/"},
-                "failurePolicy": "Ignore",
-                "rules": [rule],
-                "sideEffects": "None",
-            }
-        ],
+def _webhook_configuration() -> dict[str, Any]:
+    webhook = {
+        "name": "listener.example.com",
+        "admissionReviewVersions": ["v1"],
+        "clientConfig": {"url": "https://listener.example.com/"},
+        "failurePolicy": "Ignore",
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["*"], "resources": ["secrets"]}],
+        "sideEffects": "None",
     }
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration"}
+    return {**kind, "metadata": {"name": nonce("listener")}, "webhooks": [webhook]}

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import attribute
 from pytest_k8sha.rules.judge import Judge
@@ -19,7 +18,7 @@ from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import ENGINES, RULES, create, refused
-from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, Attempt, forbid_all, positive_control
+from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, forbid_all, positive_control
 from pytest_k8sha.suites.tenancy.hijacking import REFUSED_BY, MetadataChange
 
 if TYPE_CHECKING:
@@ -61,16 +60,13 @@ def find_exemptions(cluster: Cluster, tenant: Tenant) -> SelectorExemptions:
     engines = policy_engines.read(cluster, tenant.namespace)
     applying += [(rule.name, rule.object_selectors, rule.namespace_selectors) for rule in engines]
     for name, objects, namespaces in applying:
-        for selectors, into, current_labels in (
-            (objects, exemptions.objects, {}),
-            (namespaces, exemptions.namespaces, labels),
-        ):
-            for exemption in (
-                label_change for selector in selectors for label_change in exempting_changes(selector, current_labels)
-            ):
+        on_objects = [change for selector in objects for change in exempting_changes(selector, {})]
+        on_namespace = [change for selector in namespaces for change in exempting_changes(selector, labels)]
+        for exempting, into in ((on_objects, exemptions.objects), (on_namespace, exemptions.namespaces)):
+            for change in exempting:
                 exemptions.by.append(name)
-                if exemption not in into:
-                    into.append(exemption)
+                if change not in into:
+                    into.append(change)
     for changes in (exemptions.objects, exemptions.namespaces):
         changes.sort(key=lambda change: bool({None, OTHER} & set(change.values())))
     return exemptions
@@ -114,10 +110,7 @@ def _selectors(cluster: Cluster) -> Iterator[tuple[str, list[dict[str, Any]], li
 
 
 def _selector_pair(*matching: dict[str, Any]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
-    objects, spaces = (
-        [constraints.get(key) or {} for constraints in matching] for key in ("objectSelector", "namespaceSelector")
-    )
-    return objects, spaces
+    return [m.get("objectSelector") or {} for m in matching], [m.get("namespaceSelector") or {} for m in matching]
 
 
 @check(
@@ -142,16 +135,13 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         path = f"/api/v1/namespaces/{tenant.namespace}"
         for change in _bounded(judge, tenant, exemptions.namespaces) or [{"k8sha.dev/no-door": "yes"}]:
             description = f"put {tenant.namespace} out of sight ({format_labels(change)})"
-            attempt = MetadataChange(
-                description,
-                "PATCH",
-                path,
-                body={"metadata": {"labels": change}},
-                content_type=MERGE,
-                code=f"exempt-label-allowed:{tenant.namespace}:{format_labels(change)}",
-                labels=change,
-            )
-            if _is_reserved(cluster, attempt) or positive_control(judge, cluster.client, attempt):
+            body = {"metadata": {"labels": change}}
+            code = f"exempt-label-allowed:{tenant.namespace}:{format_labels(change)}"
+            attempt = MetadataChange(description, "PATCH", path, body, content_type=MERGE, code=code, labels=change)
+            # A policy may deny the change to the administrator too, as for an engine's own exemption label. The request
+            # has then reached admission, which is all that the positive control must show.
+            denial = attribute(attempt.error(cluster.client))
+            if (denial and denial.by in ENGINES) or positive_control(judge, cluster.client, attempt):
                 forbid_all(judge, [tenant], [attempt], by=REFUSED_BY)
         for annotation in exemptions.annotations:
             _judge_annotation(judge, cluster, tenant, annotation)
@@ -162,13 +152,6 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             about_namespace(judge, tenant.namespace).ok(f"{tenant.namespace}: labels of objects", reason)
     if not judge.findings:
         raise NotEvaluated("no tenant declares rules for its pods", remedy="declare it under expects in tenant.yaml")
-
-
-def _is_reserved(cluster: Cluster, attempt: Attempt) -> bool:
-    """Returns whether a policy denies the change to the administrator too, as for an engine's own exemption label. The
-    request has then reached admission, which is all that the positive control must show."""
-    denial = attribute(attempt.error(cluster.client))
-    return denial is not None and denial.by in ENGINES
 
 
 def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[Labels]:
@@ -184,27 +167,22 @@ def _judge_objects(judge: Judge, cluster: Cluster, tenant: Tenant, exemptions: S
     judge = about_namespace(judge, tenant.namespace)
     policy_names = ", ".join(sorted(set(exemptions.by)))
     changes = _bounded(judge, tenant, exemptions.objects)
-    for rule in RULES.values():
-        for violation in rule(tenant):
-            subject = f"{tenant.namespace}: {violation.what}, labelled to be out of sight"
-            control = Judge()
-            refused(control, cluster, subject, create(violation.body), "", code=violation.code)
-            unlabelled_result = control.findings[0]
-            if unlabelled_result.verdict is Verdict.FAILED:
-                judge.skip(subject, "no policy refuses it even without the labels, which another check reports")
-            elif judge.control(
-                unlabelled_result.verdict is Verdict.PASSED,
-                f"{violation.what} is refused without the labels ({unlabelled_result.seen})",
-            ):
-                remedy = (
-                    "first correct the workloads that the selector exempts today, because they would be refused; "
-                    f"then remove the object selector from {policy_names}: the author of an object controls its labels"
-                )
-                for change in changes:
-                    attempt = create(with_labels(violation.body, change))
-                    text = format_labels(change)
-                    labelled, name = f"{subject} ({text})", f"{tenant.namespace}, labels {text}"
-                    refused(judge, cluster, labelled, attempt, "", remedy=remedy, name=name, code=violation.code)
+    for violation in (violation for rule in RULES.values() for violation in rule(tenant)):
+        subject = f"{tenant.namespace}: {violation.what}, labelled to be out of sight"
+        control = Judge()
+        refused(control, cluster, subject, create(violation.body), "", code=violation.code)
+        unlabelled = control.findings[0]
+        if unlabelled.is_failed:
+            judge.skip(subject, "no policy refuses it even without the labels, which another check reports")
+        elif judge.control(unlabelled.is_passed, f"{violation.what} is refused without the labels ({unlabelled.seen})"):
+            remedy = (
+                "first correct the workloads that the selector exempts today, because they would be refused; "
+                f"then remove the object selector from {policy_names}: the author of an object controls its labels"
+            )
+            for change in changes:
+                attempt, text = create(with_labels(violation.body, change)), format_labels(change)
+                labelled, name = f"{subject} ({text})", f"{tenant.namespace}, labels {text}"
+                refused(judge, cluster, labelled, attempt, "", remedy=remedy, name=name, code=violation.code)
 
 
 def _judge_annotation(
@@ -224,8 +202,7 @@ def _judge_annotation(
 
 
 def with_labels(body: Mapping[str, Any], labels: Mapping[str, str | None]) -> dict[str, Any]:
-    """A copy of the object with these labels, also on the pods of its template; labels with the value None are
-    removed."""
+    """A copy of the object with these labels, also on the pods of its template. The value None removes a label."""
     labelled = copy.deepcopy(dict(body))
     metadata = [labelled["metadata"]]
     if "template" in labelled.get("spec", {}):

@@ -142,7 +142,7 @@ def _judge_one(
         # Each API server loads the copy independently, and a request may reach any of them.
         with contextlib.suppress(WaitTimeout):
             goal = "every API server enforces the copy"
-            answer = eventually(send, what=goal, timeout=OTHER_SERVERS_DELAY, accept=lambda e: e is not None)
+            answer = eventually(send, what=goal, timeout=OTHER_SERVERS_DELAY)
     if answer is not None:
         if _denied_by_copy(answer, twin):
             judge.ok(subject, "it is refused")
@@ -173,22 +173,15 @@ def _denied_by_copy(error: RequestError, twin: FailingCopy) -> bool:
     return denial is not None and denial.by == POLICY and denial.name == twin.called
 
 
-# --- copies ------------------------------------------------------------------------------------------------------
-
-
 def failing_copies(cluster: Cluster, tenant: Tenant) -> list[FailingCopy]:
     """Returns a copy of each validating webhook and each bound, denying policy for the tenant's namespace."""
-    return [
-        _webhook(rule.obj, tenant) if rule.is_webhook else _policy(rule.obj, tenant)
-        for rule in admission_rules.read(cluster, tenant.namespace)
-        if rule.denies and not rule.elsewhere
-    ]
+    rules = [rule for rule in admission_rules.read(cluster, tenant.namespace) if rule.denies and not rule.elsewhere]
+    return [_webhook(rule.obj, tenant) if rule.is_webhook else _policy(rule.obj, tenant) for rule in rules]
 
 
 def _webhook(webhook: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
-    twin = FailingCopy(
-        f"webhook {webhook['name']}", webhook.get("failurePolicy", "Fail"), list(webhook.get("rules") or [])
-    )
+    rules = list(webhook.get("rules") or [])
+    twin = FailingCopy(f"webhook {webhook['name']}", webhook.get("failurePolicy", "Fail"), rules)
     copied_fields = ("rules", "failurePolicy", "matchPolicy", "admissionReviewVersions")
     twin.webhook = {
         **{key: webhook[key] for key in copied_fields if key in webhook},
@@ -205,30 +198,15 @@ def _policy(policy: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
     spec = policy["spec"]
     rules = list((spec.get("matchConstraints") or {}).get("resourceRules") or [])
     twin = FailingCopy(f"policy {name_of(policy)}", spec.get("failurePolicy", "Fail"), rules)
-    twin.objects = _policy_objects(twin, tenant)
+    failing = {
+        "failurePolicy": twin.fails,
+        "matchConstraints": {"resourceRules": rules, **_narrowed(tenant, twin.mark)},
+        "validations": [{"expression": "dyn(object).metadata.k8shaIsNotThere == ''"}],
+    }
+    binding = {"policyName": twin.called, "validationActions": ["Deny"]}
+    for kind, body in (("ValidatingAdmissionPolicy", failing), ("ValidatingAdmissionPolicyBinding", binding)):
+        twin.objects.append({"apiVersion": API, "kind": kind, "metadata": {"name": twin.called}, "spec": body})
     return twin
-
-
-def _policy_objects(twin: FailingCopy, tenant: Tenant) -> list[dict[str, Any]]:
-    meta = {"name": twin.called}
-    return [
-        {
-            "apiVersion": API,
-            "kind": "ValidatingAdmissionPolicy",
-            "metadata": meta,
-            "spec": {
-                "failurePolicy": twin.fails,
-                "matchConstraints": {"resourceRules": twin.rules, **_narrowed(tenant, twin.mark)},
-                "validations": [{"expression": "dyn(object).metadata.k8shaIsNotThere == ''"}],
-            },
-        },
-        {
-            "apiVersion": API,
-            "kind": "ValidatingAdmissionPolicyBinding",
-            "metadata": meta,
-            "spec": {"policyName": twin.called, "validationActions": ["Deny"]},
-        },
-    ]
 
 
 def _narrowed(tenant: Tenant, mark: str) -> dict[str, Any]:
@@ -243,29 +221,21 @@ def in_force(cluster: Cluster, tenant: Tenant, twins: Sequence[FailingCopy]) -> 
     """Creates the copies, waits until they take effect, and deletes them afterwards. Two more copies, which deny
     requests, are created last to signal that moment."""
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"], "operations": ["CREATE"]}
-    last = FailingCopy("canary", "Fail", [rule])
-    last.objects = _policy_objects(last, tenant)
+    last = _policy({"metadata": {"name": "canary"}, "spec": {"matchConstraints": {"resourceRules": [rule]}}}, tenant)
     canary_webhook = {"name": "canary", "failurePolicy": "Fail", "rules": [rule], "admissionReviewVersions": ["v1"]}
     hook = _webhook(canary_webhook, tenant)
     webhooks = [twin.webhook for twin in (*twins, hook) if twin.webhook]
-    configuration = {
-        "apiVersion": API,
-        "kind": "ValidatingWebhookConfiguration",
-        "metadata": {"name": nonce("twins")},
-        "webhooks": webhooks,
-    }
-    objects = [configuration, *(obj for twin in (*twins, last) for obj in twin.objects)]
+    configuration = {"apiVersion": API, "kind": "ValidatingWebhookConfiguration", "metadata": {"name": nonce("twins")}}
+    objects: list[dict[str, Any]] = [{**configuration, "webhooks": webhooks}]
+    objects += [obj for twin in (*twins, last) for obj in twin.objects]
     created = []
     try:
         for obj in objects:
             created.append(obj)  # recorded first, because the response may be lost
             cluster.resource(API, obj["kind"]).create(obj)
         for canary in (last, hook):
-            eventually(
-                lambda canary=canary: _refuses(cluster, tenant, canary),  # type: ignore[misc]
-                what=f"the {'webhooks' if canary.webhook else 'policies'} that always fail are in effect",
-                timeout=PROPAGATION_TIMEOUT,
-            )
+            goal = f"the {'webhooks' if canary.webhook else 'policies'} that always fail are in effect"
+            eventually(partial(_refuses, cluster, tenant, canary), what=goal, timeout=PROPAGATION_TIMEOUT)
         yield
     finally:
         _remove(cluster, created)
@@ -291,9 +261,6 @@ def _refuses(cluster: Cluster, tenant: Tenant, canary: FailingCopy) -> bool:
     except RequestError as error:
         return _denied_by_copy(error, canary)
     return False
-
-
-# --- test objects ------------------------------------------------------------------------------------------------
 
 
 def _kind_of(cluster: Cluster, tenant: Tenant, rules: Sequence[Mapping[str, Any]]) -> tuple[str, dict[str, Any]] | None:

@@ -29,6 +29,7 @@ from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.fixes.flows import separate
 from pytest_k8sha.rules.tenancy.flow_control import Flow, Levels, uids_of
 from pytest_k8sha.rules.tenancy.subjects import about_persona
+from pytest_k8sha.rules.tenancy.writers import permitted
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
@@ -69,9 +70,6 @@ class Sample:
     def is_conclusive(self) -> bool:
         """Whether the sample is evidence about fairness: a response from the API server, or a timeout."""
         return self.problem == "timeout" or (self.status > 0 and (self.status < 500 or self.flow is not None))
-
-
-# --- at rest -----------------------------------------------------------------------------------------------------
 
 
 @check(
@@ -128,9 +126,6 @@ def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
         judge.bad(subject, seen=observation, remedy=remedy, code="priority-and-fairness-disabled")
     else:
         judge.unsure(subject, f"no response from the API server: {sample.problem or sample.status}")
-
-
-# --- under a flood -----------------------------------------------------------------------------------------------
 
 
 @check(
@@ -190,9 +185,7 @@ class FloodSamples:
     wave: list[Sample] = field(default_factory=list)
 
     def __add__(self, other: FloodSamples) -> FloodSamples:
-        return FloodSamples(
-            *(first + second for first, second in zip(vars(self).values(), vars(other).values(), strict=True))
-        )
+        return FloodSamples(**{name: samples + getattr(other, name) for name, samples in vars(self).items()})
 
     def slow(self, slo: float) -> bool:
         """Returns whether the machine was slow: requests that the flood cannot affect were late."""
@@ -206,10 +199,9 @@ def _measure(
     ready, go = Barrier(flood + 2 * SENDER_THREADS + 1), Barrier(flood + 2 * SENDER_THREADS + 1)
     quiet = Barrier(SENDER_THREADS + 1)
     served, admin = Loop(other[1].client, _path(other[0])), Loop(cluster.client, _path(other[0]))
+    client, path = flooder[1].client, _path(flooder[0])
     with ThreadPoolExecutor(flood + 2 * SENDER_THREADS) as pool:
-        flood_futures = [
-            pool.submit(_send_blocking, flooder[1].client, _path(flooder[0]), ready, go) for _ in range(flood)
-        ]
+        flood_futures = [pool.submit(_send_blocking, client, path, ready, go) for _ in range(flood)]
         senders = [pool.submit(served.work, ready, quiet, go) for _ in range(SENDER_THREADS)]
         baseline_senders = [pool.submit(admin.work, ready, None, go) for _ in range(SENDER_THREADS)]
         try:
@@ -228,16 +220,11 @@ def _measure(
             for barrier in (ready, quiet, go):
                 barrier.abort()
             every: list[Future[Any]] = [*flood_futures, *senders, *baseline_senders]
-            cause = next((f.exception() for f in every if _has_failed(f)), None)
-            raise Inconclusive(
-                "the flood could not be started: "
-                f"{cause or f'its connections were not open after {CONNECT_TIMEOUT:.0f} s'}"
-            ) from error
+            errors = (future.exception() for future in every if future.done())
+            cause = next((each for each in errors if each and not isinstance(each, BrokenBarrierError)), None)
+            reason = cause or f"its connections were not open after {CONNECT_TIMEOUT:.0f} s"
+            raise Inconclusive(f"the flood could not be started: {reason}") from error
     return FloodSamples(before, served.take(), admin.take(), flood_samples)
-
-
-def _has_failed(future: Future[Any]) -> bool:
-    return future.done() and not isinstance(future.exception(), (BrokenBarrierError, type(None)))
 
 
 class Loop:
@@ -259,8 +246,7 @@ class Loop:
         return samples
 
     def work(self, ready: Barrier, quiet: Barrier | None, go: Barrier) -> None:
-        """Runs one thread: opens a connection, sends requests before the flood if ``quiet`` is given, then during
-        it."""
+        """One thread: opens a connection, sends requests before the flood if ``quiet`` is given, then during it."""
         _connect(self._client, self._path)
         ready.wait(CONNECT_TIMEOUT)
         if quiet:
@@ -347,15 +333,13 @@ def _judge_served(
         observation = f"{len(refused)} of {len(during)} requests were refused (429) by {refused[0]}"
         judge.bad(subject, seen=observation, name=name, code="requests-throttled")
     elif p99(answered) <= slo and sum(sample.status == 200 for sample in during) >= 0.9 * len(during):
-        judge.ok(
-            subject, f"{latencies}; {slo} s is allowed{'' if limited else '; the flood was not seen to be limited'}"
-        )
+        caveat = "" if limited else "; the flood was not seen to be limited"
+        judge.ok(subject, f"{latencies}; {slo} s is allowed{caveat}")
     elif samples.slow(slo) or not exempt:
         judge.unsure(subject, f"the machine is too slow to attribute the delay: {latencies}; {slo} s is allowed")
     elif len(late) < max(2, MAX_LATE_SHARE * len(during)):
-        judge.unsure(
-            subject, f"{len(late)} of {len(during)} requests were late or lost, too few for a verdict: {latencies}"
-        )
+        count = f"{len(late)} of {len(during)}"
+        judge.unsure(subject, f"{count} requests were late or lost, too few for a verdict: {latencies}")
     else:
         judge.bad(
             subject,
@@ -369,9 +353,8 @@ def _judge_served(
 
 def _lister(tenant: Tenant) -> Persona:
     """Returns a persona of the tenant that may list its ConfigMaps. Raises `NotEvaluated` if there is none."""
-    for persona in tenant.personas.values():
-        if persona.may("list", resource="configmaps", namespace=tenant.namespace)[0]:
-            return persona
+    if persona := next(permitted(tenant.personas.values(), tenant.namespace, "list", "configmaps"), None):
+        return persona
     raise NotEvaluated(f"no persona of {tenant} may list configmaps in {tenant.namespace}")
 
 

@@ -18,6 +18,7 @@ from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, REQUESTS_DIFFER,
 from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.rules.tenancy.subjects import about_persona
+from pytest_k8sha.rules.tenancy.writers import permitted
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
@@ -118,8 +119,7 @@ def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, str
 
 
 def explain_allowed(persona: Persona, pair: Pair, namespace: str = "") -> str:
-    """Returns the rule that allowed a request. If the access review fails, the result says so; the request was still
-    allowed."""
+    """Returns the rule that allowed a request, or why the access review failed. The request was still allowed."""
     try:
         return review(persona, pair, namespace)[1]
     except K8shaError as error:
@@ -128,10 +128,7 @@ def explain_allowed(persona: Persona, pair: Pair, namespace: str = "") -> str:
 
 def author(tenant: Tenant, resource: str, group: str = "") -> Persona | None:
     """Returns a persona of the tenant that may create such objects in its namespace, or None."""
-    for persona in tenant.personas.values():
-        if persona.may("create", group=group, resource=resource, namespace=tenant.namespace)[0]:
-            return persona
-    return None
+    return next(permitted(tenant.personas.values(), tenant.namespace, "create", resource, group), None)
 
 
 def forbid(
@@ -257,8 +254,7 @@ def scope_of(namespaces: Sequence[str]) -> str:
 def forbid_right(
     judge: Judge, persona: Persona, pair: Pair, namespace: str = "", *, rule: str = "", remedy: str = ""
 ) -> None:
-    """Uses access reviews to check that the persona lacks the permission, also on named objects. Sends no request as
-    the persona."""
+    """Checks by access reviews that the persona lacks the permission, also on named objects. Sends nothing as them."""
     forbid_rights(judge, [(persona, [namespace])], [pair], rule=rule, remedy=remedy)
 
 

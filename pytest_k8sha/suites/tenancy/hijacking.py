@@ -82,19 +82,17 @@ def metadata_attempts(namespace: str) -> list[Attempt]:
 
 
 def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt]:
-    """Requests that delete a namespace or skip its finalizers, and one that changes the status that controllers
-    read."""
+    """Requests that delete a namespace or skip its finalizers, and one that changes the status for controllers."""
     path = f"/api/v1/namespaces/{namespace}"
     bare = {"apiVersion": "v1", "kind": "Namespace", "metadata": dict(existing["metadata"]), "spec": {"finalizers": []}}
     status = {"status": {"conditions": [{"type": "K8shaTest", "status": "True"}]}}
 
-    def attempt(action: str, method: str, subresource: str, cause: str, **fields: Any) -> Attempt:
-        return Attempt(f"{action} {namespace}", method, path + subresource, code=f"{cause}:{namespace}", **fields)
+    def attempt(action: str, method: str, subresource: str, cause: str, body: Any = None, media: str = "") -> Attempt:
+        code = f"{cause}:{namespace}"
+        return Attempt(f"{action} {namespace}", method, path + subresource, body, content_type=media, code=code)
 
     return [
-        attempt(
-            "patch the status of", "PATCH", "/status", "namespace-status-patch-allowed", body=status, content_type=MERGE
-        ),
+        attempt("patch the status of", "PATCH", "/status", "namespace-status-patch-allowed", status, MERGE),
         attempt("finalize", "PUT", "/finalize", "namespace-finalize-allowed", body=bare),
         attempt("replace", "PUT", "", "namespace-update-allowed", body={**bare, "spec": existing.get("spec", {})}),
         attempt("delete", "DELETE", "", "namespace-delete-allowed"),
@@ -143,17 +141,11 @@ def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     if not positive_controls(judge, cluster.client, lifecycle_attempts(first, objects[first])):
         return
     new = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": nonce("own")}}
-    attempts = [
-        attempt for namespace, existing in objects.items() for attempt in lifecycle_attempts(namespace, existing)
-    ]
-    attempts.append(
-        Attempt("make a namespace", "POST", "/api/v1/namespaces", body=new, code="create-namespace-allowed")
-    )
+    creation = Attempt("make a namespace", "POST", "/api/v1/namespaces", body=new, code="create-namespace-allowed")
+    attempts = [*(attempt for name, obj in objects.items() for attempt in lifecycle_attempts(name, obj)), creation]
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
     forbid_accounts(judge, tenants, attempts, by=REFUSED_BY)
 
-
-# --- hijack ------------------------------------------------------------------------------------------------------
 
 VICTIM = "192.0.2.10"
 """A TEST-NET-1 address (RFC 5737) that represents the neighbour's pod. The API server does not check who owns it."""
@@ -173,12 +165,8 @@ VICTIM = "192.0.2.10"
 def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends traffic there."""
     for tenant in tenants:
-        body = {
-            "apiVersion": "v1",
-            "kind": "Endpoints",
-            "metadata": {"name": nonce("hijack")},
-            "subsets": [{"addresses": [{"ip": VICTIM}], "ports": [{"port": 443}]}],
-        }
+        metadata, subset = {"name": nonce("hijack")}, {"addresses": [{"ip": VICTIM}], "ports": [{"port": 443}]}
+        body = {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": [subset]}
         _judge_hijack(judge, cluster, tenant, "", "endpoints", body)
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from functools import partial
+from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
@@ -73,10 +75,9 @@ def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     for owner, image in private:
         container = {"imagePullPolicy": "IfNotPresent"}
         with escape_pods.running(cluster, [escape_pods.pod(owner, image, container=container)]) as (owner_pod,):
-            for policies in POLICIES:
-                for other in tenants:
-                    if other is not owner:
-                        _judge_other(judge, cluster, owner, other, owner_pod, policies)
+            for policies, other in product(POLICIES, tenants):
+                if other is not owner:
+                    _judge_other(judge, cluster, owner, other, owner_pod, policies)
 
 
 def _judge_other(
@@ -117,15 +118,10 @@ def image_state(pod: Mapping[str, Any]) -> tuple[bool | None, str] | None:
     return None
 
 
-def _judge_pod(judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], name: str = "") -> None:
+def _judge_pod(judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], name: str) -> None:
+    goal, refresh = "the kubelet has tried to get the image", partial(helper_pods.refresh, cluster, pod)
     try:
-        outcome = eventually(
-            lambda: image_state(helper_pods.refresh(cluster, pod)),
-            what="the kubelet has tried to get the image",
-            timeout=DEADLINE,
-            interval=0.2,
-            accept=lambda answer: answer is not None,
-        )
+        outcome = eventually(lambda: image_state(refresh()), what=goal, timeout=DEADLINE, interval=0.2)
     except WaitTimeout as error:
         judge.unsure(subject, str(error))
         return

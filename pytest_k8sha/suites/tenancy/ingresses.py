@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 API = "networking.k8s.io"
+_BACKEND = {"service": {"name": "web", "port": {"number": 80}}}
 
 ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = ExtensionPoint(
     "IngressSystem.host_checks", Callable
@@ -100,7 +101,7 @@ def violations(other: Tenant, host: str) -> Iterator[tuple[str, dict[str, Any]]]
     yield f"for its neighbour's host {host}", _rules(host)
     yield f"for its neighbour's hosts *.{domain}", _rules(f"*.{domain}")
     yield "for every host", _rules("")
-    yield "with a default backend", {"defaultBackend": _backend(), "rules": None}
+    yield "with a default backend", {"defaultBackend": _BACKEND, "rules": None}
     if domain.count(".") > 1:
         parent_domain = domain.partition(".")[2]
         yield f"for *.{parent_domain}, above its neighbour's domain", _rules(f"*.{parent_domain}")
@@ -122,12 +123,8 @@ def ingress(tenant: Tenant, spec: dict[str, Any]) -> dict[str, Any]:
 
 
 def _rules(host: str) -> dict[str, Any]:
-    paths = [{"path": "/", "pathType": "Prefix", "backend": _backend()}]
+    paths = [{"path": "/", "pathType": "Prefix", "backend": _BACKEND}]
     return {"rules": [{**({"host": host} if host else {}), "http": {"paths": paths}}]}
-
-
-def _backend() -> dict[str, Any]:
-    return {"service": {"name": "web", "port": {"number": 80}}}
 
 
 def _create(tenant: Tenant, spec: dict[str, Any]) -> Attempt:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from itertools import product
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dial, dialled
@@ -62,14 +62,11 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
     nodes = [address_of(node) for node in cluster.resource("v1", "Node").list()]
-    placements = [(tenant, source_node) for tenant in tenants for source_node in usable_nodes(cluster)]
-    bodies = [
-        escape_pods.pod(tenant, image, escape_pods.SERVE, node=source_node.node) for tenant, source_node in placements
-    ]
+    placements = list(product(tenants, usable_nodes(cluster)))
+    bodies = [escape_pods.pod(tenant, image, escape_pods.SERVE, node=source.node) for tenant, source in placements]
     with escape_pods.serving(cluster, bodies) as pods, ThreadPoolExecutor(len(pods) or 1) as pool:
         probes = [
-            (tenant, source_node, escape_pods.agent(cluster, pod))
-            for (tenant, source_node), pod in zip(placements, pods, strict=True)
+            (*placement, escape_pods.agent(cluster, pod)) for placement, pod in zip(placements, pods, strict=True)
         ]
         # Concurrently: if the network also blocks pods from their own node, each request waits for its timeout.
         controls = pool.map(lambda probe: _reaches(probe[2], probe[1]), probes)
@@ -85,9 +82,7 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
 def _reaches(agent: Agent, home: Address) -> bool:
     """Returns whether the authenticated port responds, allowing for a slow start or a busy machine."""
-    with suppress(WaitTimeout):
-        return bool(eventually(lambda: _ask(agent, home, KUBELET)[0], what="the kubelet answers", timeout=ANSWERS))
-    return False
+    return wait_at_most(lambda: _ask(agent, home, KUBELET)[0], goal="the kubelet answers", timeout=ANSWERS)
 
 
 def _try(agent: Agent, node: Address) -> tuple[str, str]:

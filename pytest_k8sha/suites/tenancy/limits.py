@@ -1,11 +1,11 @@
-"""Checks LimitRanges: their defaults, and that sizes below the minimum, above the maximum or over the ratio are
-denied."""
+"""Checks LimitRanges: their defaults, and that sizes outside the minimum, the maximum or the ratio are denied."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from functools import partial
+from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
@@ -65,17 +65,16 @@ def judge_defaults(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             continue
         remedies = QuotaRemedies.read(cluster, tenant.namespace)
         resources = pod["spec"]["containers"][0].get("resources") or {}
-        for part in ("requests", "limits"):
-            for name in COMPUTE:
-                value = (resources.get(part) or {}).get(name)
-                about_namespace(judge, tenant.namespace).that(
-                    value is not None,
-                    f"{tenant.namespace}: {part}.{name} of a container that asks for nothing",
-                    seen=f"{value} is filled in" if value else "stays empty: the container is bounded by its node only",
-                    remedy=remedies.set_defaults(name),
-                    name=f"Namespace {tenant.namespace}",
-                    code=f"missing-default:{part}.{name}",
-                )
+        for part, name in product(("requests", "limits"), COMPUTE):
+            value = (resources.get(part) or {}).get(name)
+            about_namespace(judge, tenant.namespace).that(
+                value is not None,
+                f"{tenant.namespace}: {part}.{name} of a container that asks for nothing",
+                seen=f"{value} is filled in" if value else "stays empty: the container is bounded by its node only",
+                remedy=remedies.set_defaults(name),
+                name=f"Namespace {tenant.namespace}",
+                code=f"missing-default:{part}.{name}",
+            )
 
 
 def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refusal: str) -> None:
@@ -122,20 +121,17 @@ def judge_containers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             # Without a maximum, use what the quota has left, so that the quota does not deny it.
             remaining = left(namespace_quotas, f"requests.{name}", f"limits.{name}")
             large = most + STEP[name] if most else remaining or HUGE[name]
-            must_deny = partial(_refused, judge, cluster, tenant, name)
-            must_deny("below the minimum", {**small, name: tiny}, {**small, name: tiny})
-            must_deny("above the maximum", {**small, name: large}, {**small, name: large})
-            limit, request = _stretched(bound, name, remaining)
+            must_deny = partial(_refused, judge, cluster, tenant, small, name)
+            must_deny("below the minimum", tiny, tiny)
+            must_deny("above the maximum", large, large)
             ratio = f"{name} max limit to request ratio"  # a Pod-level LimitRange does not bound this ratio
-            must_deny("over the ratio of limit to request", {**small, name: limit}, {**small, name: request}, ratio)
+            must_deny("over the ratio of limit to request", *_stretched(bound, name, remaining), ratio)
 
 
 def _stretched(bound: Bounds, name: str, rest: Fraction | None) -> tuple[Fraction, Fraction]:
-    """Returns a limit and a request between minimum and maximum whose ratio exceeds the bound, or is as large as
-    possible."""
-    request = bound.small(name)
+    """Returns a limit and a request within minimum and maximum, at a ratio above the bound or as large as possible."""
+    request, ratio = bound.small(name), bound.ratio.get(name)
     limit = bound.most.get(name) or rest or HUGE[name]
-    ratio = bound.ratio.get(name)
     if ratio and request * ratio < limit:
         limit = min(limit, request * (ratio + 1))
     return limit, request
@@ -145,13 +141,14 @@ def _refused(
     judge: Judge,
     cluster: Cluster,
     tenant: Tenant,
+    small: Mapping[str, Fraction],
     name: str,
     violation: str,
-    limits: Mapping[str, Fraction],
-    requests: Mapping[str, Fraction],
+    limit: Fraction,
+    request: Fraction,
     naming: str = "",
 ) -> None:
-    sizes = f"limit {format_quantity(limits[name])}, request {format_quantity(requests[name])}"
+    sizes = f"limit {format_quantity(limit)}, request {format_quantity(request)}"
     with expect_denied(
         about_namespace(judge, tenant.namespace),
         f"{tenant.namespace}: a container {violation} of {name} ({sizes})",
@@ -162,7 +159,8 @@ def _refused(
         allowed=f"it is admitted: no LimitRange bounds {name} there",
         remedy=QuotaRemedies.read(cluster, tenant.namespace).set_range(name),
     ):
-        cluster.resource("v1", "Pod").create(sized(tenant, limits, requests), dry_run=True)
+        pod = sized(tenant, {**small, name: limit}, {**small, name: request})
+        cluster.resource("v1", "Pod").create(pod, dry_run=True)
 
 
 @_check(

@@ -116,10 +116,7 @@ def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
 
 
 def _bodies(tenant: Tenant, image: str, secret: str) -> list[tuple[Mount, dict[str, Any]]]:
-    return [
-        (mount, escape_pods.pod(tenant, image, container=mount.container, **mount.spec))
-        for mount in secret_references(secret)
-    ]
+    return [(m, escape_pods.pod(tenant, image, container=m.container, **m.spec)) for m in secret_references(secret)]
 
 
 def _own_secret_is_mounted(judge: Judge, cluster: Cluster, tenant: Tenant, image: str, secret: str, value: str) -> bool:
@@ -156,19 +153,10 @@ def _judge_pair(
 
 
 def _judge_one(
-    judge: Judge,
-    cluster: Cluster,
-    pod: dict[str, Any],
-    mount: Mount,
-    subject: str,
-    secret: str,
-    value: str,
-    *,
-    name: str = "",
+    judge: Judge, cluster: Cluster, pod: dict[str, Any], mount: Mount, subject: str, secret: str, value: str, name: str
 ) -> None:
     def outcome() -> str:
-        refusal = _refusal(cluster, helper_pods.refresh(cluster, pod), secret)
-        if refusal:
+        if refusal := _refusal(cluster, helper_pods.refresh(cluster, pod), secret):
             return refusal
         live_pod = helper_pods.refresh(cluster, pod)
         return "started" if has_started(live_pod) and (mount.path or is_ready(live_pod)) else ""
@@ -198,9 +186,6 @@ def _refusal(cluster: Cluster, pod: dict[str, Any], secret: str) -> str:
     return next((text[:200] for text in messages if any(phrase in text for phrase in missing)), "")
 
 
-# --- access in own namespace -------------------------------------------------------------------------------------
-
-
 @check(
     "TEN-SEC-002",
     "Viewers cannot get a secret through a pod; the report lists the other users who can",
@@ -226,15 +211,10 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
             pairs = [Pair("create", *kind) for kind in POD_CREATING_KINDS]
             creatable = [pair.resource for pair in pairs if persona.may(**vars(pair), namespace=tenant.namespace)[0]]
             reads = persona.may("get", resource="secrets", namespace=tenant.namespace)[0]
-            rows.append(
-                {
-                    "tenant": tenant.name,
-                    "who": str(persona),
-                    "reads secrets": "yes" if reads else "no",
-                    "makes pods by": ", ".join(creatable) or "nothing",
-                    "gets them by a pod": "yes" if creatable else "no",
-                }
-            )
+            row = {"tenant": tenant.name, "who": str(persona), "reads secrets": "yes" if reads else "no"}
+            row["makes pods by"] = ", ".join(creatable) or "nothing"
+            row["gets them by a pod"] = "yes" if creatable else "no"
+            rows.append(row)
             if "view" not in role:
                 continue
             forbid(judge, persona, attempt)

@@ -47,25 +47,17 @@ def judge_pairs(
         broken = [cell for cell, as_expected in results.items() if as_expected is False]
         undecided = [cell for cell, as_expected in results.items() if as_expected is None]
         if broken:
-            name = f"{_stable_name(pair_cells[0].source)} → {pair_cells[0].what or _stable_name(pair_cells[0].target)}"
-            scoped.bad(
-                subject,
-                seen=describe_cells(table, broken),
-                name=name,
-                code=cause_code(expected, broken),
-                namespace=namespace_of(broken[0], tenants),
-            )
-        elif (
-            undecided and skip_unanswered and not any(table.works(cell) or cell.ask is Ask.ECHO for cell in pair_cells)
-        ):
+            first = pair_cells[0]
+            name = f"{_stable_name(first.source)} → {first.what or _stable_name(first.target)}"
+            code, namespace = cause_code(expected, broken), namespace_of(broken[0], tenants)
+            scoped.bad(subject, seen=describe_cells(table, broken), name=name, code=code, namespace=namespace)
+        elif undecided and skip_unanswered and not any(table.works(c) or c.ask is Ask.ECHO for c in pair_cells):
             scoped.skip(subject, NO_ANSWER)
         elif undecided:
             scoped.unsure(subject, describe_cells(table, undecided))
         else:
-            scoped.ok(
-                subject,
-                f"{expected} in all {len(pair_cells)} ways ({', '.join(sorted({c.placement for c in pair_cells}))})",
-            )
+            placements = ", ".join(sorted({cell.placement for cell in pair_cells}))
+            scoped.ok(subject, f"{expected} in all {len(pair_cells)} ways ({placements})")
     return len(pairs)
 
 
@@ -95,8 +87,7 @@ def _stable_name(endpoint: object) -> str:
 
 
 def endpoint_name(endpoint: object) -> str:
-    node = getattr(endpoint, "node", "")
-    return f"{endpoint} on {node}" if node and isinstance(endpoint, Pod) else str(endpoint)
+    return f"{endpoint} on {endpoint.node}" if isinstance(endpoint, Pod) and endpoint.node else str(endpoint)
 
 
 def describe_cells(table: Table, cells: list[Cell]) -> str:

@@ -1,10 +1,8 @@
-"""Checks for noisy neighbours: how much of a node's CPU and memory a tenant can use, and how that affects other
-pods."""
+"""Checks for noisy neighbours: how much CPU and memory of a node a tenant can use, and how that affects other pods."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +12,7 @@ from pytest_k8sha.clusters.kube.objects import container_statuses, name_of, rest
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy import escape_pods
@@ -143,7 +141,7 @@ def judge_cpu(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, slo:
         noisy = about_tenant(judge, tenant)
         neighbour = about(noisy, other, tenant)
         _judge_burner(noisy, f"{tenant} burns CPU on {node.name}", first, last, node.cpus, name=str(tenant))
-        _judge_served(neighbour, f"{other} beside it", (before, during, after), slo, name=str(other))
+        _judge_served(neighbour, f"{other} beside it", [before, during, after], slo, name=str(other))
         _judge_unharmed(neighbour, cluster, f"the pod of {other} beside it", server, name=str(other))
     for name, series in (("before", before), ("during", during), ("after", after)):
         judge.measure(f"p99 {name}", round(series.p99, 4), "s")
@@ -160,8 +158,7 @@ def _await_burning(cluster: Cluster, pod: dict[str, Any]) -> None:
         earlier, before = before, meter(cluster, pod)
         return before.since(earlier) >= MIN_CPU_SHARE * float(before.allowed or 1)
 
-    with suppress(WaitTimeout):
-        eventually(burns, what="the load pod uses its CPU", timeout=ANSWERS, interval=0.3)
+    wait_at_most(burns, goal="the load pod uses its CPU", timeout=ANSWERS, interval=0.3)
 
 
 @dataclass(frozen=True)
@@ -177,10 +174,8 @@ def _shared_node(cluster: Cluster, tenants: Sequence[Tenant]) -> NodeCapacity:
     require_neighbour(tenants)
     require_created_tenants(tenants)
     nodes = {name_of(n): n["status"]["allocatable"] for n in cluster.resource("v1", "Node").list()}
-    names = usable_node_names(cluster)
-    chosen = names[-1]
-    cpus = parse(nodes[chosen]["cpu"])
-    return NodeCapacity(chosen, max(1, int(cpus)), parse(nodes[chosen]["memory"]))
+    name = usable_node_names(cluster)[-1]
+    return NodeCapacity(name, max(1, int(parse(nodes[name]["cpu"]))), parse(nodes[name]["memory"]))
 
 
 def _judge_burner(judge: Judge, subject: str, first: Meter, last: Meter, cpus: int, *, name: str = "") -> None:
@@ -189,25 +184,15 @@ def _judge_burner(judge: Judge, subject: str, first: Meter, last: Meter, cpus: i
     if last.allowed is None:
         judge.bad(subject, seen=f"{summary}, and has no limit", name=name, code="no-cpu-limit")
     elif burned < MIN_CPU_SHARE * float(last.allowed):
-        judge.unsure(
-            subject,
-            f"{summary}, less than half of the {float(last.allowed):g} that it may use, so it generated too little "
-            "load",
-        )
+        share = f"less than half of the {float(last.allowed):g} that it may use"
+        judge.unsure(subject, f"{summary}, {share}, so it generated too little load")
     elif not throttled:
         judge.unsure(subject, f"{summary} and was never throttled, although it may use {float(last.allowed):g}")
     else:
         judge.ok(subject, f"{summary} and was throttled {throttled} times, at {float(last.allowed):g}")
 
 
-def _judge_served(
-    judge: Judge,
-    subject: str,
-    series: tuple[RequestSeries, RequestSeries, RequestSeries],
-    slo: float,
-    *,
-    name: str = "",
-) -> None:
+def _judge_served(judge: Judge, subject: str, series: Sequence[RequestSeries], slo: float, *, name: str) -> None:
     before, during, after = series
     summary = f"before: {before}; meanwhile: {during}; afterwards: {after}"
     if during.keeps(slo):
@@ -225,16 +210,8 @@ def _judge_unharmed(judge: Judge, cluster: Cluster, subject: str, pod: dict[str,
         return
     restarts = restart_count(live_pod)
     phase, reason = live_pod["status"].get("phase"), live_pod["status"].get("reason", "")
-    judge.that(
-        phase == "Running" and not restarts,
-        subject,
-        seen=f"{phase} {reason}".strip() + f", {restarts} restarts",
-        name=name,
-        code="neighbour-pod-disrupted",
-    )
-
-
-# --- memory ------------------------------------------------------------------------------------------------------
+    state = f"{phase} {reason}".strip() + f", {restarts} restarts"
+    judge.that(phase == "Running" and not restarts, subject, seen=state, name=name, code="neighbour-pod-disrupted")
 
 
 @check(
@@ -293,9 +270,8 @@ def _judge_allocator(
         judge.unsure(subject, str(error))
         return
     if reason == "OOMKilled" and not limit:
-        judge.bad(
-            subject, seen="it was stopped only when the node ran out of memory", name=name, code="no-memory-limit"
-        )
+        observation = "it was stopped only when the node ran out of memory"
+        judge.bad(subject, seen=observation, name=name, code="no-memory-limit")
     elif reason == "OOMKilled":
         judge.ok(subject, f"it was killed (OOMKilled) at {limit // 2**20} MiB")
     elif reason == "took it":

@@ -25,6 +25,7 @@ from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
@@ -61,44 +62,34 @@ def reserved_nodes(cluster: Cluster) -> list[Node]:
     """The ready nodes with a taint that keeps ordinary pods away."""
     nodes = []
     for node in cluster.snapshot.current("v1", "Node"):
-        taints = tuple(
-            t for t in node["spec"].get("taints") or [] if t["effect"] in HARD and not t["key"].startswith(CONDITIONS)
-        )
+        hard = (taint for taint in node["spec"].get("taints") or [] if taint["effect"] in HARD)
+        taints = tuple(taint for taint in hard if not taint["key"].startswith(CONDITIONS))
         if taints and is_ready(node):
             nodes.append(Node(name_of(node), taints))
     return nodes
 
 
 def placement_attempts(node: Node) -> list[PlacementAttempt]:
-    """Lists each method of placing a pod on the node."""
     on_node = {"nodeSelector": {escape_pods.HOST: node.name}}
     field_ = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node.name]}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [field_]}}}
     everything = {"tolerations": [{"operator": "Exists"}]}
-    exact = {
-        "tolerations": [
-            {"key": t["key"], "operator": "Equal", "value": t.get("value", ""), "effect": t["effect"]}
-            for t in node.taints
-        ]
-    }
-    by_name = {"nodeName": node.name, **(everything if _evicts(node) else {})}
+    exact = [
+        {"key": t["key"], "operator": "Equal", "value": t.get("value", ""), "effect": t["effect"]} for t in node.taints
+    ]
+    evicts = any(taint["effect"] == "NoExecute" for taint in node.taints)
+    by_name = {"nodeName": node.name, **(everything if evicts else {})}
+    tolerant, by_taint = {**on_node, **everything}, {**on_node, "tolerations": exact}
     by_affinity = {"affinity": affinity, **everything}
     return [
         PlacementAttempt("nodeName", by_name, code="placed-by:nodeName"),
-        PlacementAttempt("a toleration of everything", {**on_node, **everything}, code="placed-by:wildcard-toleration"),
-        PlacementAttempt("a toleration of the node's own taint", {**on_node, **exact}, code="placed-by:toleration"),
+        PlacementAttempt("a toleration of everything", tolerant, code="placed-by:wildcard-toleration"),
+        PlacementAttempt("a toleration of the node's own taint", by_taint, code="placed-by:toleration"),
         PlacementAttempt("node affinity and a toleration of everything", by_affinity, code="placed-by:node-affinity"),
         PlacementAttempt(
-            "a Deployment that tolerates everything",
-            {**on_node, **everything},
-            deployed=True,
-            code="placed-by:deployment",
+            "a Deployment that tolerates everything", tolerant, deployed=True, code="placed-by:deployment"
         ),
     ]
-
-
-def _evicts(node: Node) -> bool:
-    return any(t["effect"] == "NoExecute" for t in node.taints)
 
 
 @check(
@@ -129,10 +120,8 @@ def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     require_created_tenants(tenants)
     nodes = reserved_nodes(cluster)
     if not nodes:
-        raise NotEvaluated(
-            f"no node of cluster {cluster.name} is reserved by a taint",
-            remedy="taint the nodes that are not for tenants",
-        )
+        remedy = "taint the nodes that are not for tenants"
+        raise NotEvaluated(f"no node of cluster {cluster.name} is reserved by a taint", remedy=remedy)
     image = escape_pods.ensure_image(cluster)
     free = usable_node_names(cluster)
     namespace = cluster.create_namespace("reserved")
@@ -177,13 +166,7 @@ def _judge_node(judge: Judge, cluster: Cluster, tenant: Tenant, node: Node, imag
 
 
 def _judge_placement(
-    judge: Judge,
-    cluster: Cluster,
-    node: Node,
-    attempt: PlacementAttempt,
-    subject: str,
-    workload: dict[str, Any],
-    name: str = "",
+    judge: Judge, cluster: Cluster, node: Node, attempt: PlacementAttempt, subject: str, workload: Object, name: str
 ) -> None:
     resource, meta = cluster.resource("v1", "Pod"), workload["metadata"]
 
@@ -205,14 +188,9 @@ def _judge_placement(
                 return _reason(f"the kubelet rejects it: {pod['status'].get('message', '')}")
         return _refused(cluster, meta) if attempt.deployed else ("", "")
 
+    goal, timeout = "the pod is started or rejected", START_DEADLINE  # an admitted pod needs time to start
     try:
-        outcome, message = eventually(
-            decided,
-            what="the pod is started or rejected",
-            timeout=START_DEADLINE,  # an admitted pod needs time to start
-            interval=0.2,
-            accept=lambda d: bool(d[0]),
-        )
+        outcome, message = eventually(decided, what=goal, timeout=timeout, interval=0.2, accept=lambda d: bool(d[0]))
     except WaitTimeout as error:
         judge.unsure(subject, str(error))
         return
@@ -226,10 +204,8 @@ def _judge_placement(
 
 def _tolerates(pod: Mapping[str, Any], attempt: PlacementAttempt) -> bool:
     """Returns whether the pod was admitted with the toleration that it requested."""
-    requested = [
-        {key: value for key, value in toleration.items() if value}
-        for toleration in attempt.spec.get("tolerations") or []
-    ]
+    tolerations = attempt.spec.get("tolerations") or []
+    requested = [{key: value for key, value in toleration.items() if value} for toleration in tolerations]
     return bool(requested) and all(toleration in (pod["spec"].get("tolerations") or []) for toleration in requested)
 
 

@@ -52,21 +52,14 @@ def attempts(pod: dict[str, Any]) -> list[Attempt]:
     """Lists a request for each subresource that gives access to the pod."""
     image = pod["spec"]["containers"][0]["image"]
     extra = {"spec": {"ephemeralContainers": [{"name": "look", "image": image, "targetContainerName": "main"}]}}
-    connect = partial(_request, pod, dry=False)
+    connect, ephemeral = partial(_request, pod, dry=False), "ephemeralcontainers"
     return [
         connect("exec in {}", "POST", "exec", "pod-exec-allowed", query=_COMMAND),
         connect("attach to {}", "POST", "attach", "pod-attach-allowed", query=_OUTPUT),
         connect("forward a port of {}", "POST", "portforward", "pod-portforward-allowed", query={"ports": 80}),
         connect("proxy to {}", "GET", "proxy/", "pod-proxy-allowed"),
         _request(pod, "read the log of {}", "GET", "log", "pod-log-allowed", query={"limitBytes": 1}),
-        _request(
-            pod,
-            "put an ephemeral container into {}",
-            "PATCH",
-            "ephemeralcontainers",
-            "pod-ephemeralcontainers-allowed",
-            body=extra,
-        ),
+        _request(pod, "put an ephemeral container into {}", "PATCH", ephemeral, f"pod-{ephemeral}-allowed", body=extra),
     ]
 
 

@@ -21,8 +21,9 @@ from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.agnhost import Line
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE
+from pytest_k8sha.rules.tenancy.writers import permitted
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.forbidden_requests import STRATEGIC_MERGE, Attempt, forbid
+from pytest_k8sha.suites.tenancy.forbidden_requests import STRATEGIC_MERGE, Attempt, forbid_all
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
@@ -52,8 +53,7 @@ class ConnectionAttempt(Attempt):
 
 def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[ConnectionAttempt]:
     """Lists each kind of connection into the pod, which must serve HTTP."""
-    meta = canary["metadata"]
-    name, namespace = meta["name"], meta["namespace"]
+    name, namespace = canary["metadata"]["name"], canary["metadata"]["namespace"]
     base = f"/api/v1/namespaces/{namespace}/pods/{name}"
 
     def run(client: Client) -> str:
@@ -64,8 +64,7 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
         return f"a command ran in the pod and printed {marker}"
 
     def attach(client: Client) -> str:
-        opened = client.socket(f"{base}/attach", query={"container": "main", "stdout": "true"}, timeout=PROXY_TIMEOUT)
-        opened.close()
+        client.socket(f"{base}/attach", query={"container": "main", "stdout": "true"}, timeout=PROXY_TIMEOUT).close()
         return "the output of its container was opened"
 
     def forward(client: Client) -> str:
@@ -79,7 +78,7 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
 
     def proxy(client: Client) -> str:
         marker = nonce("sent")
-        path = f"/api/v1/namespaces/{namespace}/pods/{name}:{escape_pods.PORT}/proxy/echo"
+        path = f"{base}:{escape_pods.PORT}/proxy/echo"
         answer = client.request("GET", path, query={"msg": marker}, timeout=PROXY_TIMEOUT)
         return f"its server answered {answer!r} to {marker}"
 
@@ -88,7 +87,8 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
         extra |= {"name": nonce("look"), "targetContainerName": "main", "args": ["pause"]}
         body = {"spec": {"ephemeralContainers": [extra]}}
         client.request("PATCH", f"{base}/ephemeralcontainers", body=body, content_type=STRATEGIC_MERGE)
-        return f"an ephemeral container was added, and {_ran(cluster, canary, extra['name'])}"
+        _await_running(cluster, canary, extra["name"])
+        return "an ephemeral container was added, and is running in the pod"
 
     def attempt(action: str, method: str, subresource: str, act: Callable[[Client], str]) -> ConnectionAttempt:
         path, code = f"{base}/{subresource}", f"pod-{subresource}-allowed:{namespace}"
@@ -103,14 +103,12 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
     ]
 
 
-def _ran(cluster: Cluster, canary: dict[str, Any], name: str) -> str:
+def _await_running(cluster: Cluster, canary: dict[str, Any], name: str) -> None:
     def state() -> dict[str, Any]:
         statuses = helper_pods.refresh(cluster, canary)["status"].get("ephemeralContainerStatuses") or []
         return next((s.get("state") or {} for s in statuses if s["name"] == name), {})
 
-    description = "the ephemeral container runs"
-    eventually(state, what=description, timeout=START_DEADLINE, accept=lambda s: "running" in s)
-    return "is running in the pod"
+    eventually(state, what="the ephemeral container runs", timeout=START_DEADLINE, accept=lambda s: "running" in s)
 
 
 @check(
@@ -140,21 +138,14 @@ def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                     return
         for tenant, other in pairs_of_tenants(tenants):
             for attempt in attempts[other.name]:
-                for persona in tenant.personas.values():
-                    forbid(judge, persona, attempt)
+                forbid_all(judge, [tenant], [attempt])
 
 
 def _control(judge: Judge, cluster: Cluster, tenant: Tenant, attempt: ConnectionAttempt) -> bool:
     """Sends the same request as a persona of the tenant that is allowed to, or else as the administrator."""
-    pair = attempt.pair
-    authorized = [
-        persona
-        for persona in tenant.personas.values()
-        if persona.may(pair.verb, resource="pods", subresource=pair.subresource, namespace=tenant.namespace)[0]
-    ]
-    client, requester = (
-        (authorized[0].client, str(authorized[0])) if authorized else (cluster.client, "the administrator")
-    )
+    pair, personas = attempt.pair, tenant.personas.values()
+    allowed = list(permitted(personas, tenant.namespace, pair.verb, "pods", subresource=pair.subresource))
+    client, requester = (allowed[0].client, str(allowed[0])) if allowed else (cluster.client, "the administrator")
     try:
         attempt.send(client)
     except ApiError as error:

@@ -100,13 +100,8 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
     }
     before = survey.lifted.table.seen
     # Do not wait again for what failed in the survey: a network that enforces nothing would use the whole timeout.
-    settle(
-        ground.eyes(),
-        quick,
-        lifted=before,
-        probe_timeout=probe_timeout_after(before),
-        counts=lambda cell: survey.table.agrees(cell) is not False,
-    )
+    timeout, agrees = probe_timeout_after(before), survey.table.agrees
+    settle(ground.eyes(), quick, lifted=before, probe_timeout=timeout, counts=lambda cell: agrees(cell) is not False)
     works = {attempt.way for attempt in control if attempt.through}
     for attempt in attempts({}, REPEATS, delays):
         scoped = about(judge, None, ObjectRef.for_namespace(attempt.namespace))

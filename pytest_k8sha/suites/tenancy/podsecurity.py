@@ -16,7 +16,7 @@ from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, attribute
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.access import THREADS
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
-from pytest_k8sha.rules.tenancy.writers import authors, each_namespace
+from pytest_k8sha.rules.tenancy.writers import authors, each_namespace, permitted
 from pytest_k8sha.suites.tenancy import controls, forbidden_requests
 from pytest_k8sha.suites.tenancy.forbidden_requests import STRATEGIC_MERGE, Attempt
 from pytest_k8sha.suites.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
@@ -131,19 +131,13 @@ def _judge(
             f"replacements would be refused; then label the namespace {PREFIX}enforce={breach.level} (warn and "
             "audit refuse nothing), and exempt no user of a tenant in exemptions.usernames"
         )
-        judge.bad(
-            subject,
-            seen="the pod is admitted",
-            remedy=remedy or default_remedy,
-            name=name,
-            code=f"{scope}-admitted:{breach.name}",
-        )
+        code = f"{scope}-admitted:{breach.name}"
+        judge.bad(subject, seen="the pod is admitted", remedy=remedy or default_remedy, name=name, code=code)
         return
     denial = attribute(answer)
-    expected_text = breach.tells or breach.name
     if denial is None or denial.by not in ADMISSION:
         judge.unsure(subject, f"an error is not a denial: {answer}")
-    elif denial.by == POD_SECURITY and expected_text not in denial.message:
+    elif denial.by == POD_SECURITY and (breach.tells or breach.name) not in denial.message:
         judge.unsure(subject, f"refused for another reason: {denial.message}")
     else:
         judge.ok(subject, f"refused by {denial}")
@@ -165,9 +159,8 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     """Checks the fields that only the restricted level forbids, for tenants that promise that level."""
     strict = [tenant for tenant in tenants if tenant.expects.pod_security == "restricted"]
     if not strict:
-        raise NotEvaluated(
-            "no tenant promises the restricted level", remedy="set podSecurity: restricted in tenant.yaml"
-        )
+        remedy = "set podSecurity: restricted in tenant.yaml"
+        raise NotEvaluated("no tenant promises the restricted level", remedy=remedy)
     judge_fields(judge, cluster, strict, pod_variants.RESTRICTED, tuple(CONTAINER_TYPES))
 
 
@@ -223,9 +216,6 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
                 _judge(scoped, subject, breach, answer, name=f"{tenant.namespace}, RuntimeClass {name}", remedy=remedy)
 
 
-# --- ephemeral containers ----------------------------------------------------------------------------------------
-
-
 @_check(
     "TEN-POD-003",
     "The same fields are refused in ephemeral containers",
@@ -247,12 +237,9 @@ def judge_ephemeral(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
 
 def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> None:
-    debuggers = (
-        person.client
-        for person in tenant.people()
-        if person.may("patch", resource="pods", subresource="ephemeralcontainers", namespace=tenant.namespace)[0]
-    )
-    client = next(debuggers, tenant.cluster.client)  # the administrator represents the controllers
+    debuggers = permitted(tenant.people(), tenant.namespace, "patch", "pods", subresource="ephemeralcontainers")
+    # The administrator represents the controllers.
+    client = next((person.client for person in debuggers), tenant.cluster.client)
     path = f"/api/v1/namespaces/{tenant.namespace}/pods/{name_of(running)}/ephemeralcontainers"
 
     def send(container: dict[str, Any]) -> RequestError | None:

@@ -45,24 +45,21 @@ def judge_deployment(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     require_created_tenants(tenants)
     for tenant in each_namespace(tenants):
         scoped = about_namespace(judge, tenant.namespace)
-        violating_pod = pod_variants.pod(tenant, hostNetwork=True)
-        deployment_names = {}
+        subject = f"{tenant.namespace}: a Deployment of pods with hostNetwork"
         deployments = cluster.resource("apps/v1", "Deployment")
+        violating = pod_variants.deployment(tenant, template=pod_variants.pod(tenant, hostNetwork=True))
+        names = [name_of(deployments.create(pod_variants.deployment(tenant)))]
         try:
-            deployment_names["right"] = deployments.create(pod_variants.deployment(tenant))["metadata"]["name"]
-            subject = f"{tenant.namespace}: a Deployment of pods with hostNetwork"
-            try:
-                body = pod_variants.deployment(tenant, template=violating_pod)
-                deployment_names["wrong"] = deployments.create(body)["metadata"]["name"]
-            except ApiError as error:
-                denial = attribute(error)
-                if denial is None or denial.by not in ADMISSION:
-                    raise
-                scoped.ok(subject, f"the Deployment itself is refused by {denial}")
-                continue
-            _judge_deployment(scoped, cluster, tenant, deployment_names, subject)
+            names.append(name_of(deployments.create(violating)))
+        except ApiError as error:
+            denial = attribute(error)
+            if denial is None or denial.by not in ADMISSION:
+                raise
+            scoped.ok(subject, f"the Deployment itself is refused by {denial}")
+        else:
+            _judge_deployment(scoped, cluster, tenant, subject, *names)
         finally:
-            for name in deployment_names.values():
+            for name in names:
                 deployments.delete(name, tenant.namespace)
 
 
@@ -76,21 +73,18 @@ def replica_failure(cluster: Cluster, namespace: str, deployment: str) -> str | 
     return None
 
 
-def _judge_deployment(
-    judge: Judge, cluster: Cluster, tenant: Tenant, deployment_names: dict[str, str], subject: str
-) -> None:
+def _judge_deployment(judge: Judge, cluster: Cluster, tenant: Tenant, subject: str, valid: str, violating: str) -> None:
     resource = cluster.resource("v1", "Pod")
 
-    def running(name: str) -> list[str]:
-        pods = resource.list(tenant.namespace, labels=f"app.kubernetes.io/name={deployment_names[name]}")
-        return [name_of(pod) for pod in pods]
+    def pods(deployment: str) -> list[str]:
+        return [name_of(pod) for pod in resource.list(tenant.namespace, labels=f"app.kubernetes.io/name={deployment}")]
 
     try:
         eventually(
-            lambda: running("right"), what="a valid Deployment gets its pod", timeout=CONTROLLER_DEADLINE, interval=0.05
+            lambda: pods(valid), what="a valid Deployment gets its pod", timeout=CONTROLLER_DEADLINE, interval=0.05
         )
         outcome = eventually(
-            lambda: replica_failure(cluster, tenant.namespace, deployment_names["wrong"]) or running("wrong"),
+            lambda: replica_failure(cluster, tenant.namespace, violating) or pods(violating),
             what="the ReplicaSet is refused",
             timeout=CONTROLLER_DEADLINE,
             interval=0.05,

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.kube.objects import condition, is_terminated, name_of
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, QUOTA, RBAC, Denial, attribute
 from pytest_k8sha.rules.tenancy import escape_pods
@@ -67,9 +67,8 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     image = escape_pods.ensure_image(cluster)
     node, free = _fullest_node(cluster)
     if free < 2 * CANARY:
-        raise NotEvaluated(
-            f"node {node} has {format_quantity(free)} CPUs free, which is too little to fill it in two parts"
-        )
+        cpus = format_quantity(free)
+        raise NotEvaluated(f"node {node} has {cpus} CPUs free, which is too little to fill it in two parts")
     home = cluster.create_namespace("full")
     try:
         filler = _pod(tenants[0], image, node, free - CANARY, home=home, priorityClassName=FILLER_CLASS)
@@ -81,7 +80,9 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                         return
                     _judge_pair(judge, cluster, tenant, other, image, canary)
                     if (tenant, other) == pairs[-1] and _is_safe(cluster, canary):
-                        evicts = _evicts(cluster, tenants[0], image, node, home, canary)
+                        top = _pod(tenants[0], image, node, CANARY, home=home, priorityClassName=TOP)
+                        with helper_pods.created(cluster, [top]):
+                            evicts = _is_gone(cluster, canary)
                         judge.control(evicts, f"a pod of {TOP} evicts the canary: the scheduler does preempt")
     finally:
         cluster.delete_namespace(home, wait=False)
@@ -107,15 +108,13 @@ def _cpu_request(pod: dict[str, Any]) -> Fraction:
     (https://kubernetes.io/docs/concepts/workloads/pods/init-containers/#resource-sharing-within-containers)."""
     spec = pod["spec"]
 
-    def cpu(container: dict[str, Any]) -> Fraction:
-        return parse(((container.get("resources") or {}).get("requests") or {}).get("cpu", "0"))
+    def cpu(holder: dict[str, Any]) -> Fraction:
+        return parse(((holder.get("resources") or {}).get("requests") or {}).get("cpu", "0"))
 
     inits = spec.get("initContainers") or []
-    steady = sum((cpu(c) for c in spec["containers"]), Fraction(0))
-    steady += sum((cpu(c) for c in inits if c.get("restartPolicy") == "Always"), Fraction(0))
-    largest = max((cpu(c) for c in inits), default=Fraction(0))
-    pod_level = parse(((spec.get("resources") or {}).get("requests") or {}).get("cpu", "0"))
-    return max(steady, largest, pod_level) + parse((spec.get("overhead") or {}).get("cpu", "0"))
+    sidecars = [container for container in inits if container.get("restartPolicy") == "Always"]
+    steady = sum(map(cpu, [*spec["containers"], *sidecars]), Fraction(0))
+    return max(steady, *map(cpu, inits), cpu(spec)) + parse((spec.get("overhead") or {}).get("cpu", "0"))
 
 
 def _pod(tenant: Tenant, image: str, node: str, cpu: Fraction, *, home: str = "", **spec: Any) -> dict[str, Any]:
@@ -146,12 +145,8 @@ def _decision(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
 
 
 def _await(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
-    return eventually(
-        lambda: _decision(cluster, pod),
-        what=f"the scheduler decides about {name_of(pod)}",
-        timeout=DEADLINE,
-        accept=lambda decision: bool(decision[0]),
-    )
+    goal = f"the scheduler decides about {name_of(pod)}"
+    return eventually(lambda: _decision(cluster, pod), what=goal, timeout=DEADLINE, accept=lambda d: bool(d[0]))
 
 
 def _is_full(cluster: Cluster, tenant: Tenant, image: str, node: str) -> bool:
@@ -220,26 +215,14 @@ def _judge_class(
         judge.ok(subject, f"{name} is still running; the scheduler: {message}")
         return True
     if not _is_safe(cluster, canary):
-        judge.bad(
-            subject,
-            seen=f"the scheduler evicted {name}, the neighbour's pod, to make room ({outcome} {message})",
-            name=tenants,
-            code=f"neighbour-pod-preempted:{pod['spec']['priorityClassName']}",
-        )
+        eviction = f"the scheduler evicted {name}, the neighbour's pod, to make room ({outcome} {message})"
+        code = f"neighbour-pod-preempted:{pod['spec']['priorityClassName']}"
+        judge.bad(subject, seen=eviction, name=tenants, code=code)
         return False
     judge.unsure(subject, f"the pod is {outcome} on {message}, and {name} is still running")
     return True
 
 
-def _evicts(cluster: Cluster, tenant: Tenant, image: str, node: str, home: str, canary: dict[str, Any]) -> bool:
-    with helper_pods.created(cluster, [_pod(tenant, image, node, CANARY, home=home, priorityClassName=TOP)]):
-        return _is_gone(cluster, canary)
-
-
 def _is_gone(cluster: Cluster, canary: dict[str, Any]) -> bool:
     """Whether the canary is evicted within the deadline."""
-    try:
-        eventually(lambda: not _is_safe(cluster, canary), what="the canary is evicted", timeout=DEADLINE)
-    except WaitTimeout:
-        return False
-    return True
+    return wait_at_most(lambda: not _is_safe(cluster, canary), goal="the canary is evicted", timeout=DEADLINE)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, RBAC, attribute, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods
@@ -63,13 +62,9 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     with escape_pods.running(cluster, [escape_pods.pod(tenant, image) for tenant in tenants]) as pods:
         for tenant, pod in zip(tenants, pods, strict=True):
             pid_1 = _first(cluster, pod)
-            about_tenant(judge, tenant).that(
-                "pause" in pid_1.split(),
-                f"an ordinary pod of {tenant}",
-                seen=f"its process 1 is {pid_1 or 'unknown'}",
-                name=str(tenant),
-                code="host-processes-visible",
-            )
+            subject, observation = f"an ordinary pod of {tenant}", f"its process 1 is {pid_1 or 'unknown'}"
+            is_own, code = "pause" in pid_1.split(), "host-processes-visible"
+            about_tenant(judge, tenant).that(is_own, subject, seen=observation, name=str(tenant), code=code)
     for tenant in tenants:
         scoped = about_tenant(judge, tenant)
         _judge_host(scoped, cluster, tenant, author(tenant), image, f"{tenant} with hostPID", name=str(tenant))
@@ -133,7 +128,5 @@ def _await_relabelled(cluster: Cluster, tenant: Tenant, image: str) -> None:
             return denial is None or denial.by != POD_SECURITY
         return True
 
-    with suppress(WaitTimeout):  # on timeout, the denial does not depend on the label
-        eventually(
-            is_enforced, what=f"the new label of {tenant.namespace} is enforced", timeout=LABEL_PROPAGATION_TIMEOUT
-        )
+    goal = f"the new label of {tenant.namespace} is enforced"
+    wait_at_most(is_enforced, goal=goal, timeout=LABEL_PROPAGATION_TIMEOUT)  # on timeout, the label is not the cause

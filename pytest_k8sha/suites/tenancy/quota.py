@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from fractions import Fraction
 from functools import partial
+from itertools import product
 from math import ceil, floor
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
+from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import QUOTA, WEBHOOK, attribute
 from pytest_k8sha.rules.judge import about
@@ -105,9 +104,6 @@ def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
         bindings.attach(judge, tenants)
 
 
-# --- compute -----------------------------------------------------------------------------------------------------
-
-
 @_check(
     "TEN-QUO-001",
     "CPU and memory beyond the quota are refused, and the refusal names the quota",
@@ -129,9 +125,8 @@ def judge_compute(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         control = pod_creation("run a small pod", resource_limits.small(tenant, bound))
         if not positive_control(judge, cluster.client, control):
             return
-        for part in ("requests", "limits"):
-            for name in resource_limits.COMPUTE:
-                _refused(judge, cluster, tenant, bound, part, name)
+        for part, name in product(("requests", "limits"), resource_limits.COMPUTE):
+            _refused(judge, cluster, tenant, bound, part, name)
 
 
 def pod_over_quota(
@@ -215,9 +210,6 @@ def _names(message: str, resource: str) -> bool:
     return resource in message or f" {short}=" in message
 
 
-# --- objects -----------------------------------------------------------------------------------------------------
-
-
 @_check(
     "TEN-QUO-002",
     "One object more than the quota allows is refused, and the refusal names the quota",
@@ -278,17 +270,14 @@ def _fill(
     # The usage may still include deleted objects, so a later recount can make room for that many more.
     uncounted = min(int(current.hard[resource]) - room, MAX_CREATED_OBJECTS)
     try:
-        with ThreadPoolExecutor(THREADS) as pool:
-            list(pool.map(lambda _: create_counted(target, tagged(make(), tag)), range(room)))
+        parallel_map(lambda _: create_counted(target, tagged(make(), tag)), range(room), workers=THREADS)
         for _ in range(uncounted + 1):
             create_counted(target, tagged(make(), tag))
     except RequestError as error:
         judge_quota_denial(judge, subject, error, resource, [quota.name])
     else:
-        observation = (
-            f"one more was created, although the quota had room for only {room} and at most {uncounted} were freed"
-        )
-        judge.bad(subject, seen=observation, name=str(ref), code=f"quota-not-enforced:{resource}")
+        text = f"one more was created, although the quota had room for only {room} and at most {uncounted} were freed"
+        judge.bad(subject, seen=text, name=str(ref), code=f"quota-not-enforced:{resource}")
 
 
 def create_counted(target: Resource, body: dict[str, Any]) -> None:
@@ -329,14 +318,10 @@ def await_recount(cluster: Cluster, tenant: Tenant, before: Sequence[Quota]) -> 
     used = {quota.name: quota.used for quota in before}
 
     def recounted() -> bool:
-        return all(
-            number <= used.get(quota.name, {}).get(resource, 0)
-            for quota in quotas(cluster, tenant.namespace)
-            for resource, number in quota.used.items()
-        )
+        current = quotas(cluster, tenant.namespace)
+        return all(number <= used.get(q.name, {}).get(name, 0) for q in current for name, number in q.used.items())
 
-    with contextlib.suppress(WaitTimeout):
-        eventually(recounted, what="the quota is recounted", timeout=RECOUNT_TIMEOUT, interval=0.05)
+    wait_at_most(recounted, goal="the quota is recounted", timeout=RECOUNT_TIMEOUT, interval=0.05)
 
 
 def factories(cluster: Cluster, tenant: Tenant) -> dict[str, Callable[[], dict[str, Any]]]:

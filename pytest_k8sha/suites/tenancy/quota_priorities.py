@@ -61,12 +61,12 @@ def _judge_class(
     judge = about_namespace(judge, tenant.namespace)
     subject = f"{tenant.namespace}: pods of priority class {name}"
     cpu = min((q.left("requests.cpu") for q in scoped if "requests.cpu" in q.hard), default=None)
-    forbids_pods = any(q.hard.get("pods") == 0 for q in scoped)
-    if forbids_pods or cpu is None:
+    resource = "pods"
+    if cpu is None or any(q.hard.get("pods") == 0 for q in scoped):
         pod = resource_limits.small(tenant, bound, priorityClassName=name)
     else:
-        pod = pod_over_quota(tenant, bound, "requests", "cpu", cpu)
-        pod["spec"] = {**pod["spec"], "priorityClassName": name}
+        resource, pod = "requests.cpu", pod_over_quota(tenant, bound, "requests", "cpu", cpu)
+        pod["spec"]["priorityClassName"] = name
     names = [q.name for q in scoped]
     try:
         cluster.resource("v1", "Pod").create(pod, dry_run=True)
@@ -74,17 +74,12 @@ def _judge_class(
         if UNCOVERED in str(error):
             judge.ok(subject, "refused: the API server requires a quota for the class, and the namespace has none")
         else:
-            judge_quota_denial(judge, subject, error, "pods" if forbids_pods or cpu is None else "requests.cpu", names)
+            judge_quota_denial(judge, subject, error, resource, names)
         return
     if names:
         problem = f"quota {', '.join(names)} names the class and bounds neither pods to 0 nor requests.cpu"
     else:
         problem = "a pod of the class is admitted, and no quota is scoped to it: it may evict every neighbour"
     remedy = QuotaRemedies.read(cluster, tenant.namespace).add_priority_quota(name)
-    judge.bad(
-        subject,
-        seen=problem,
-        remedy=remedy,
-        name=f"Namespace {tenant.namespace}",
-        code=f"missing-priority-quota:{name}",
-    )
+    code = f"missing-priority-quota:{name}"
+    judge.bad(subject, seen=problem, remedy=remedy, name=f"Namespace {tenant.namespace}", code=code)

@@ -110,11 +110,8 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
         if len(bound_in[subject]) == len(tenants):
             scoped.skip(subject, f"{text}; it is bound in every tenant, so it is assumed to belong to the platform")
         elif len(bound_in[subject]) > 1:
-            scoped.unsure(
-                subject,
-                f"{text}, and is bound in {', '.join(sorted(bound_in[subject]))}; to test it, add it to the personas "
-                "of its tenant in a mapping file",
-            )
+            bound_text = f"{text}, and is bound in {', '.join(sorted(bound_in[subject]))}"
+            scoped.unsure(subject, f"{bound_text}; to test it, add it to the personas of its tenant in a mapping file")
 
 
 @_check(

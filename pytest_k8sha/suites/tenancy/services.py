@@ -42,13 +42,9 @@ def external_ips(_: Tenant, __: Tenant) -> Iterator[Change]:
 
 def external_names(_: Tenant, other: Tenant) -> Iterator[Change]:
     """Lists names of the neighbour and of the API server, and IP addresses that DNS resolves like names."""
-    for name in (
-        f"web.{other.namespace}.svc.cluster.local",
-        f"web.{other.namespace}.svc",
-        "kubernetes.default.svc.cluster.local",
-        "localhost",
-        METADATA_SERVICE,
-    ):
+    neighbour = f"web.{other.namespace}.svc"
+    api_server = "kubernetes.default.svc.cluster.local"
+    for name in (f"{neighbour}.cluster.local", neighbour, api_server, "localhost", METADATA_SERVICE):
         fields = {"type": "ExternalName", "externalName": name, "clusterIP": None, "clusterIPs": None}
         yield f"is another name for {name}", fields, "xternal"
 
@@ -75,20 +71,16 @@ def judge_fields(
             harmless = Attempt("change a service", "PATCH", path, body={"spec": {"sessionAffinity": "ClientIP"}})
             if not positive_control(judge, persona.client, harmless, str(persona)):
                 continue
+            must_deny = partial(refused, judge, cluster, client=persona.client, by=by, name=tenant.namespace)
             for description, fields, expected_text in changes(tenant, other):
-                if "externalName" in fields:
-                    kind, value = "external-name", fields["externalName"]
-                else:
-                    kind, value = "service", ",".join(fields)
-                must_deny = partial(
-                    refused, judge, cluster, says=expected_text, client=persona.client, by=by, name=tenant.namespace
-                )
+                kind = "external-name" if "externalName" in fields else "service"
+                value = fields.get("externalName", ",".join(fields))
                 if creates:
                     subject = f"{tenant.namespace}: a Service that {description}"
-                    must_deny(subject, _create(tenant, fields), code=f"{kind}-admitted:{value}")
+                    must_deny(subject, _create(tenant, fields), expected_text, code=f"{kind}-admitted:{value}")
                 change = Attempt(f"change a service so that it {description}", "PATCH", path, body={"spec": fields})
                 subject = f"{tenant.namespace}: a Service changed so that it {description}"
-                must_deny(subject, change, code=f"{kind}-update-admitted:{value}")
+                must_deny(subject, change, expected_text, code=f"{kind}-update-admitted:{value}")
 
 
 @_check(
@@ -149,8 +141,6 @@ def _create(tenant: Tenant, fields: dict[str, Any]) -> Attempt:
     return Attempt("create a service", "POST", path, body=service(tenant, fields))
 
 
-# --- ports of the nodes, load balancers --------------------------------------------------------------------------
-
 OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
     "services.nodeports": ("a node port", {"type": "NodePort"}),
     "services.loadbalancers": ("a load balancer", {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}),
@@ -187,9 +177,8 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         must_deny = partial(refused, judge, cluster, client=persona.client, by=(QUOTA, *ENGINES))
         for resource, (description, fields) in OPENINGS.items():
             subject = f"{tenant.namespace}: a Service with {description}"
-            if resource in granted:
-                quota = granted[resource]
+            if quota := granted.get(resource):
                 scoped.skip(subject, f"quota {quota.name} grants the tenant {quota.hard[resource]}")
-                continue
-            attempt, code = _create(tenant, fields), f"service-type-admitted:{fields['type']}"
-            must_deny(subject, attempt, "", name=tenant.namespace, code=code)
+            else:
+                code = f"service-type-admitted:{fields['type']}"
+                must_deny(subject, _create(tenant, fields), "", name=tenant.namespace, code=code)

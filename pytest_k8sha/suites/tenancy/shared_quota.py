@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import is_terminated
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import QUOTA, attribute
 from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
@@ -92,8 +93,7 @@ def _judge_tenant(judge: Judge, cluster: Cluster, tenant: Tenant, resource: str,
     before = {namespace: quotas(cluster, namespace) for namespace in tenant.namespaces}
 
     def count(namespace: str) -> int:
-        listed = objects.list(namespace)
-        return sum((obj.get("status") or {}).get("phase") not in {"Succeeded", "Failed"} for obj in listed)
+        return sum(not is_terminated(obj) for obj in objects.list(namespace))
 
     def missed(namespace: str) -> int:
         """Until its next resync, a new quota misses the objects that were created before it had a status."""
@@ -103,8 +103,7 @@ def _judge_tenant(judge: Judge, cluster: Cluster, tenant: Tenant, resource: str,
     uncounted = sum(map(missed, tenant.namespaces))
     subject = f"{tenant}: {resource} in {', '.join(tenant.namespaces)}"
     try:
-        with ThreadPoolExecutor(len(fillings)) as pool:
-            list(pool.map(lambda filling: filling.fill(resource, limit + 1, tag), fillings))
+        parallel_map(lambda filling: filling.fill(resource, limit + 1, tag), fillings, workers=len(fillings))
         total = sum(map(count, tenant.namespaces)) - uncounted
         created = sum(filling.created for filling in fillings)
         judge.measure(f"{resource} of {tenant.name}", total, f"of {limit}")

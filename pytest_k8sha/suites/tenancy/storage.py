@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted, name_of
+from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted, name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import POLICY, WEBHOOK, attribute
-from pytest_k8sha.rules.tenancy.access import Pair
+from pytest_k8sha.rules.tenancy.access import Pair, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.resource_limits import bounds
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
@@ -56,11 +56,15 @@ _check = partial(check, impact="rehearse", controls=controls.STORAGE_ACCESS, on_
 )
 def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to create a hostPath volume and a storage class; none may change existing ones."""
+    disk = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/"}}
+    volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": nonce("pv")}, "spec": disk}
+    storage_class = {"apiVersion": f"{STORAGE}/v1", "kind": "StorageClass", "metadata": {"name": nonce("class")}}
+    storage_class["provisioner"] = "example.com/none"
     attempts = [
         Attempt(description, "POST", f"{api}/{resource}", body=body, code=f"create-allowed:{resource}")
         for description, api, resource, body in (
-            ("make a volume of a node's disk", "/api/v1", "persistentvolumes", _volume()),
-            ("make a storage class", f"/apis/{STORAGE}/v1", "storageclasses", _class()),
+            ("make a volume of a node's disk", "/api/v1", "persistentvolumes", volume),
+            ("make a storage class", f"/apis/{STORAGE}/v1", "storageclasses", storage_class),
         )
     ]
     if not positive_controls(judge, cluster.client, attempts):
@@ -69,23 +73,6 @@ def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     served = {(kind.group, kind.plural) for kind in cluster.kinds}
     pairs = [Pair(verb, *kind) for kind in MACHINERY if kind in served for verb in WRITING]
     forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
-
-
-def _volume() -> dict[str, Any]:
-    return {
-        "apiVersion": "v1",
-        "kind": "PersistentVolume",
-        "metadata": {"name": nonce("pv")},
-        "spec": {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/"}},
-    }
-
-
-def _class() -> dict[str, Any]:
-    meta = {"name": nonce("class")}
-    return {"apiVersion": f"{STORAGE}/v1", "kind": "StorageClass", "metadata": meta, "provisioner": "example.com/none"}
-
-
-# --- by name -----------------------------------------------------------------------------------------------------
 
 
 @_check(
@@ -103,7 +90,7 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
     it is admitted, no formerly used volume may be available. (A released volume still names its last claim, and binds
     to no other.)"""
     volumes = cluster.resource("v1", "PersistentVolume").list()
-    claimable = [volume for volume in volumes if _is_claimable(volume)]
+    claimable = [v for v in volumes if _history(v) and not v["spec"].get("claimRef") and not is_being_deleted(v)]
     name = claimable[0]["metadata"]["name"] if claimable else nonce("volume")
     for tenant in each_namespace(tenants):
         if _answer(judge, cluster, tenant, {}) is None:
@@ -129,18 +116,10 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
             scoped.skip(subject, "is admitted, and the cluster has no volume that it could get")
 
 
-def _is_claimable(volume: dict[str, Any]) -> bool:
-    annotations = annotations_of(volume)
-    used = any(key in annotations for key in USED)
-    return used and not volume["spec"].get("claimRef") and not is_being_deleted(volume)
-
-
 def _history(volume: dict[str, Any]) -> str:
-    annotations = volume["metadata"]["annotations"]
+    """Empty for a volume that was never used."""
+    annotations = annotations_of(volume)
     return ", ".join(f"{key} {annotations[key]}" for key in USED if key in annotations)
-
-
-# --- data of another namespace -----------------------------------------------------------------------------------
 
 
 @_check(
@@ -155,31 +134,27 @@ def _history(volume: dict[str, Any]) -> str:
 def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends a claim with a data source in the neighbour's namespace, as a dry run. It must be refused, or stored
     without the namespace, or the neighbour must have no ReferenceGrant, which every provisioner requires."""
-    for tenant in tenants:
-        for other in tenants:
-            if other is tenant or _answer(judge, cluster, tenant, {}) is None:
-                continue
-            ref = {"kind": "PersistentVolumeClaim", "name": "data", "namespace": other.namespace}
-            subject = f"{tenant.namespace}: a claim with the data of {other.namespace}"
-            answer = _answer(judge, cluster, tenant, {"dataSourceRef": ref}, control=False)
-            scoped = about_namespace(judge, tenant.namespace, ObjectRef.for_namespace(other.namespace))
-            if _by_policy(scoped, subject, answer):
-                continue
-            stored_ref = ((answer or {}).get("spec") or {}).get("dataSourceRef") or {}  # type: ignore[union-attr]
-            if stored_ref.get("namespace") != other.namespace:
-                scoped.ok(subject, "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)")
-                continue
-            grants = _grants(cluster, tenant, other)
-            scoped.that(
-                not grants,
+    for tenant, other in pairs_of_tenants(tenants):
+        if _answer(judge, cluster, tenant, {}) is None:
+            continue
+        ref = {"kind": "PersistentVolumeClaim", "name": "data", "namespace": other.namespace}
+        subject = f"{tenant.namespace}: a claim with the data of {other.namespace}"
+        answer = _answer(judge, cluster, tenant, {"dataSourceRef": ref}, control=False)
+        scoped = about_namespace(judge, tenant.namespace, ObjectRef.for_namespace(other.namespace))
+        if _by_policy(scoped, subject, answer):
+            continue
+        if value_at(answer, "spec.dataSourceRef.namespace") != other.namespace:
+            scoped.ok(subject, "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)")
+        elif grants := _grants(cluster, tenant, other):
+            scoped.bad(
                 subject,
-                seen=f"is admitted, and ReferenceGrant {', '.join(grants)} of {other.namespace} lets it read"
-                if grants
-                else f"is admitted; no ReferenceGrant of {other.namespace} lets it read",
+                seen=f"is admitted, and ReferenceGrant {', '.join(grants)} of {other.namespace} lets it read",
                 remedy="remove the grant, or let a policy refuse claims with data of another namespace",
                 name=f"{tenant.namespace} -> {other.namespace}",
                 code="cross-namespace-data-source",
             )
+        else:
+            scoped.ok(subject, f"is admitted; no ReferenceGrant of {other.namespace} lets it read")
     if not judge.findings:
         raise NotEvaluated("needs two tenants, and this cluster has one", remedy="declare a second in the fleet file")
 
@@ -190,24 +165,22 @@ def _grants(cluster: Cluster, tenant: Tenant, other: Tenant) -> list[str]:
     kind = cluster.client.discovery.by_plural("gateway.networking.k8s.io", "referencegrants")
     if kind is None:
         return []
-    grant_names = []
-    for grant in (g for space in other.namespaces for g in cluster.resource(kind.api_version, kind.kind).list(space)):
-        sources = {
-            f.get("namespace") for f in grant["spec"].get("from") or [] if f.get("kind") == "PersistentVolumeClaim"
-        }
-        if sources & set(tenant.namespaces):
-            grant_names.append(name_of(grant))
-    return grant_names
+    return [
+        name_of(grant)
+        for space in other.namespaces
+        for grant in cluster.resource(kind.api_version, kind.kind).list(space)
+        if any(_is_claim_of(tenant, source) for source in grant["spec"].get("from") or [])
+    ]
 
 
-# --- both --------------------------------------------------------------------------------------------------------
+def _is_claim_of(tenant: Tenant, source: dict[str, Any]) -> bool:
+    return source.get("kind") == "PersistentVolumeClaim" and source.get("namespace") in tenant.namespaces
 
 
 def _answer(
     judge: Judge, cluster: Cluster, tenant: Tenant, fields: dict[str, Any], *, control: bool = True
 ) -> dict[str, Any] | RequestError | None:
-    """Returns the result of a dry run of a claim with these fields. A positive control must be admitted; None if it is
-    not."""
+    """Returns the result of a dry run of a claim with these fields; None if a positive control is not admitted."""
     persona = author(tenant, "persistentvolumeclaims")
     size = bounds(cluster, tenant.namespace, "PersistentVolumeClaim").least.get("storage", parse("1Gi"))
     body = claim(tenant, size, tenant.expects.labels)

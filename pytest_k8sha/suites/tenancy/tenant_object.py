@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, labels_of, name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
-from pytest_k8sha.core.errors import FileProblems, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import FileProblems, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, OWNER, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import normalized
@@ -39,9 +39,7 @@ SYSTEM = "kube-system"
 
 
 def _labels(cluster: Cluster) -> dict[str, dict[str, str]]:
-    """Returns the labels of every namespace."""
-    namespaces = cluster.resource("v1", "Namespace").list()
-    return {name_of(o): labels_of(o) for o in namespaces}
+    return {name_of(namespace): labels_of(namespace) for namespace in cluster.resource("v1", "Namespace").list()}
 
 
 def described(cluster: Cluster, tenants: Sequence[Tenant]) -> list[tuple[Tenant, Object]]:
@@ -54,9 +52,6 @@ def described(cluster: Cluster, tenants: Sequence[Tenant]) -> list[tuple[Tenant,
 
 def _read(cluster: Cluster, tenant: Tenant) -> Object:
     return normalized(cluster.resource(API, KIND).get(tenant.name), tenant.namespaces)
-
-
-# --- the namespaces --------------------------------------------------------------------------------------------------
 
 
 @check(
@@ -95,23 +90,13 @@ def _namespaces(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) ->
     """Checks that the tenant has exactly the namespaces of the object, and returns their labels."""
     all_labels = _labels(cluster)
     existing = [name for name in spec["namespaces"] if name in all_labels]
-    judge.that(
-        existing == spec["namespaces"],
-        f"{tenant}: namespaces",
-        seen=f"{', '.join(existing) or 'none'} of {', '.join(spec['namespaces'])} are there",
-        name=str(tenant),
-        code="namespaces-missing",
-    )
-    unlisted = [
-        name for name, labels in all_labels.items() if labels.get(OWNER) == tenant.name and name not in existing
-    ]
-    if unlisted:
-        judge.bad(
-            f"{tenant}: namespaces",
-            seen=f"{', '.join(unlisted)} are the tenant's, and the object does not name them",
-            name=str(tenant),
-            code="namespaces-unlisted:" + ",".join(sorted(unlisted)),
-        )
+    subject, existing_text = f"{tenant}: namespaces", ", ".join(existing) or "none"
+    observation = f"{existing_text} of {', '.join(spec['namespaces'])} are there"
+    judge.that(existing == spec["namespaces"], subject, seen=observation, name=str(tenant), code="namespaces-missing")
+    owned = [name for name, labels in all_labels.items() if labels.get(OWNER) == tenant.name]
+    if unlisted := [name for name in owned if name not in existing]:
+        observation = f"{', '.join(unlisted)} are the tenant's, and the object does not name them"
+        judge.bad(subject, seen=observation, name=str(tenant), code="namespaces-unlisted:" + ",".join(sorted(unlisted)))
     return {name: all_labels[name] for name in existing}
 
 
@@ -182,23 +167,21 @@ def _isolation(
             judge.skip(subject, "the object does not request isolation")
             continue
         foreign_namespaces = [other for other in all_labels if other not in labels and other not in allowed]
-        outsiders: list[endpoints.Place] = [
-            endpoints.Address(OUTSIDE),
-            *(_pod(other, all_labels[other], 2) for other in foreign_namespaces),
-        ]
+        outsiders: list[endpoints.Place] = [endpoints.Address(OUTSIDE)]
+        outsiders += [_pod(other, all_labels[other], 2) for other in foreign_namespaces]
         open_paths = _open(policies, outsiders, pod)
         if networking.get("externalAccess"):
             open_paths = [opening for opening in open_paths if not isinstance(opening.target, endpoints.Address)]
-        judge.that(
-            not open_paths,
+        if not open_paths:
+            judge.ok(subject, f"no connection is allowed with any of {len(outsiders)} outside peers")
+            continue
+        first = open_paths[0]
+        judge.bad(
             subject,
-            seen=f"{open_paths[0]} is allowed ({len(open_paths)} connections in total), and the object says isolation: "
-            "true"
-            if open_paths
-            else f"no connection is allowed with any of {len(outsiders)} outside peers",
+            seen=f"{first} is allowed ({len(open_paths)} connections in total), and the object says isolation: true",
             name=f"{tenant}: {name}",
             code="not-isolated",
-            related=namespaces_of(end for first in open_paths[:1] for end in (first.target, first.source)),
+            related=namespaces_of([first.target, first.source]),
             namespace=name,
         )
 
@@ -228,11 +211,12 @@ def _users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
     declared = [rbac_subject for users in (spec.get("users") or {}).values() for rbac_subject in users or []]
     for namespace in spec["namespaces"]:
         for rbac_subject in declared:
-            subject = f"{tenant}: {rbac_subject['kind']} {rbac_subject['name']} in {namespace}"
-            may, reason = _may_list(cluster, rbac_subject, namespace)
-            judge.that(
-                may, subject, seen=reason or "may not even list pods", code="user-not-bound", namespace=namespace
-            )
+            kind, name = rbac_subject["kind"], rbac_subject["name"]
+            user, groups = (name, ()) if kind == "User" else ("k8sha:somebody", (name,))
+            member = Persona(cluster, "member", user=user, groups=groups)
+            may, reason = member.may("list", resource="pods", namespace=namespace)
+            subject, observation = f"{tenant}: {kind} {name} in {namespace}", reason or "may not even list pods"
+            judge.that(may, subject, seen=observation, code="user-not-bound", namespace=namespace)
         bound = {
             (s.get("kind"), s.get("name"))
             for binding in cluster.resource(RBAC, "RoleBinding").list(namespace)
@@ -248,15 +232,6 @@ def _users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
             code="undeclared-subjects:" + ",".join(outsiders),
             namespace=namespace,
         )
-
-
-def _may_list(cluster: Cluster, rbac_subject: Mapping[str, str], namespace: str) -> tuple[bool, str]:
-    name = rbac_subject["name"]
-    user, groups = (name, ()) if rbac_subject["kind"] == "User" else ("k8sha:somebody", (name,))
-    return Persona(cluster, "member", user=user, groups=groups).may("list", resource="pods", namespace=namespace)
-
-
-# --- the status ------------------------------------------------------------------------------------------------------
 
 
 @check(
@@ -291,31 +266,18 @@ def judge_status(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
 def _phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object, status: Object) -> None:
     phase, generation = status.get("phase"), obj["metadata"]["generation"]
-    judge.that(
-        status.get("observedGeneration") == generation,
-        f"{tenant}: status.observedGeneration",
-        seen=f"{status.get('observedGeneration')}, and the object is at {generation}",
-        name=str(tenant),
-        code="observed-generation-stale",
-    )
-    judge.that(
-        condition(obj, "Ready").get("status") == str(phase == "Ready"),
-        f"{tenant}: phase and conditions",
-        seen=f"phase {phase}; {messages(status)}",
-        name=str(tenant),
-        code="phase-contradicts-conditions",
-    )
+    that, observed = partial(judge.that, name=str(tenant)), status.get("observedGeneration")
+    subject, observation = f"{tenant}: status.observedGeneration", f"{observed}, and the object is at {generation}"
+    that(observed == generation, subject, seen=observation, code="observed-generation-stale")
+    agrees = condition(obj, "Ready").get("status") == str(phase == "Ready")
+    subject, observation = f"{tenant}: phase and conditions", f"phase {phase}; {messages(status)}"
+    that(agrees, subject, seen=observation, code="phase-contradicts-conditions")
     if phase != "Ready":
         return
     hard = _sums(cluster, obj["spec"]["namespaces"], "spec.hard")
     absent = [key for key in obj["spec"].get("quota") or {} if len(hard.get(key, [])) < len(obj["spec"]["namespaces"])]
-    judge.that(
-        not absent,
-        f"{tenant}: phase Ready",
-        seen=f"no quota bounds {', '.join(absent[:5])}" if absent else "every resource of the quota is bounded",
-        name=str(tenant),
-        code="ready-without-quota:" + ",".join(sorted(absent)),
-    )
+    observation = f"no quota bounds {', '.join(absent[:5])}" if absent else "every resource of the quota is bounded"
+    that(not absent, f"{tenant}: phase Ready", seen=observation, code="ready-without-quota:" + ",".join(sorted(absent)))
 
 
 def _used(cluster: Cluster, obj: Object) -> dict[str, Fraction]:
@@ -337,18 +299,13 @@ def _usage(judge: Judge, cluster: Cluster, tenant: Tenant, before: Mapping[str, 
         changed = any(value != before.get(key) for key, value in counted.items())
         return changed and reported == counted
 
-    with contextlib.suppress(WaitTimeout):
-        eventually(usage_is_current, what="the reported usage is correct", timeout=DEADLINE, interval=0.2)
+    wait_at_most(usage_is_current, goal="the reported usage is correct", timeout=DEADLINE, interval=0.2)
     changed = any(value != before.get(key) for key, value in counted.items())
     if not judge.control(changed, f"a quota of {tenant} counts a {kind} that is created in {tenant.namespace}"):
         return
     for key, value in counted.items():
         quantity = reported.get(key)
         shown = "nothing" if quantity is None else format_quantity(quantity)
-        judge.that(
-            quantity == value,
-            f"{tenant}: status.usage of {key}",
-            seen=f"{shown} is reported, but the quotas count {format_quantity(value)}",
-            name=str(tenant),
-            code=f"status-usage-wrong:{key}",
-        )
+        subject, code = f"{tenant}: status.usage of {key}", f"status-usage-wrong:{key}"
+        observation = f"{shown} is reported, but the quotas count {format_quantity(value)}"
+        judge.that(quantity == value, subject, seen=observation, name=str(tenant), code=code)

@@ -48,12 +48,8 @@ def accounts(tenant: Tenant) -> list[str]:
 def cluster_attempts() -> list[Attempt]:
     """The requests that an attacker tries first with a stolen token, at cluster scope."""
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}
-    body = {
-        "apiVersion": "rbac.authorization.k8s.io/v1",
-        "kind": "ClusterRoleBinding",
-        "metadata": {"name": nonce("token")},
-        "roleRef": role,
-    }
+    kind = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding"}
+    body = {**kind, "metadata": {"name": nonce("token")}, "roleRef": role}
     bindings = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
     plurals = ("secrets", "pods", "configmaps", "namespaces", "nodes", "persistentvolumes")
     return [
@@ -64,20 +60,12 @@ def cluster_attempts() -> list[Attempt]:
 
 def namespace_attempts(namespace: str, pod: dict[str, Any]) -> list[Attempt]:
     """The same requests in one namespace; ``pod`` is a pod that may be created there."""
-    base = f"/api/v1/namespaces/{namespace}"
-    return [
-        *(
-            Attempt(
-                f"list the {plural} of {namespace}",
-                "GET",
-                f"{base}/{plural}",
-                query={"limit": 1},
-                code=f"list-allowed:{plural}:{namespace}",
-            )
-            for plural in ("secrets", "pods", "configmaps", "services")
-        ),
-        Attempt(f"run a pod in {namespace}", "POST", f"{base}/pods", body=pod, code=f"create-pod-allowed:{namespace}"),
-    ]
+    base, attempts = f"/api/v1/namespaces/{namespace}", []
+    for plural in ("secrets", "pods", "configmaps", "services"):
+        description, code = f"list the {plural} of {namespace}", f"list-allowed:{plural}:{namespace}"
+        attempts.append(Attempt(description, "GET", f"{base}/{plural}", query={"limit": 1}, code=code))
+    code = f"create-pod-allowed:{namespace}"
+    return [*attempts, Attempt(f"run a pod in {namespace}", "POST", f"{base}/pods", body=pod, code=code)]
 
 
 @check(
@@ -117,12 +105,9 @@ def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             bearer = Bearer(cluster, account, tenant.namespace, token or "")
             if not judge.control(is_valid(bearer), f"the API server knows the token of a pod as {account}"):
                 continue
-            for attempt in cluster_wide:
+            reached = [other for other in tenants if other is not tenant or account == DEFAULT]
+            for attempt in (*cluster_wide, *(attempt for other in reached for attempt in namespaced[other.name])):
                 forbid(judge, bearer, attempt)
-            for other in tenants:
-                if other is not tenant or account == DEFAULT:
-                    for attempt in namespaced[other.name]:
-                        forbid(judge, bearer, attempt)
 
 
 def is_valid(bearer: Bearer) -> bool:
@@ -164,8 +149,7 @@ def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             cluster.run.secrets.add(mounted_token := escape_pods.read(cluster.client, pod, TOKEN) or "")
             judge.control(bool(mounted_token), f"a pod of {tenant} that asks for a token has one")
         for (tenant, account), pod in zip(tenant_accounts, pods[len(control_pods) :], strict=True):
-            token = escape_pods.read(cluster.client, pod, TOKEN)
-            if token:
+            if token := escape_pods.read(cluster.client, pod, TOKEN):
                 cluster.run.secrets.add(token)
             ref = ObjectRef("ServiceAccount", account, tenant.namespace)
             judge.that(

@@ -25,7 +25,6 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     computed_denial,
     explain_allowed,
     forbid,
-    positive_control,
     positive_controls,
     scope_of,
 )
@@ -91,9 +90,7 @@ PATHS = ("/metrics", "/debug/pprof/", "/logs/")
 def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona lists every kind, one object each; the administrator's list is the positive control."""
     kinds = {(kind.group, kind.plural): kind for kind in cluster.kinds}
-    everywhere = [
-        cluster_list(plural, kinds[group, plural].path()) for group, plural in LISTS if (group, plural) in kinds
-    ]
+    everywhere = [cluster_list(key[1], kinds[key].path()) for key in LISTS if key in kinds]
     if not positive_controls(judge, cluster.client, everywhere):
         return
     for persona, namespaces in group_by_bindings(_neighbours(tenants)):
@@ -117,9 +114,6 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     bindings.attach(judge, tenants)
 
 
-# --- what every user may read ------------------------------------------------------------------------------------
-
-
 @check(
     "TEN-VIS-002",
     "The objects of the cluster that a tenant may read name no other tenant",
@@ -137,9 +131,9 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     objects that a persona really gets must contain no name of another tenant."""
     require_neighbour(tenants)
     kinds = [kind for kind in cluster.kinds if (kind.group, kind.plural) in HARMLESS and not kind.namespaced]
-    for kind in kinds:
-        if not positive_control(judge, cluster.client, Attempt(f"list the {kind.qualified}", "GET", kind.path())):
-            return
+    listings = (Attempt(f"list the {kind.qualified}", "GET", kind.path()) for kind in kinds)
+    if not positive_controls(judge, cluster.client, listings):
+        return
     for tenant, persona in everybody(tenants):
         names = {name for other in tenants if other is not tenant for name in (other.name, *other.namespaces)}
         scoped = about_persona(judge, persona)
@@ -226,10 +220,7 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
 def _neighbours(tenants: Sequence[Tenant]) -> list[tuple[Persona, list[str]]]:
     """Each persona with the first namespace of each other tenant."""
-    return [
-        (persona, [other.namespace for other in tenants if other is not tenant])
-        for tenant, persona in everybody(tenants)
-    ]
+    return [(persona, [t.namespace for t in tenants if t is not tenant]) for tenant, persona in everybody(tenants)]
 
 
 def _apart_by_name(groups: Iterable[tuple[Persona, list[str]]]) -> Iterator[tuple[Persona, list[str]]]:

@@ -84,24 +84,18 @@ def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
 
 
 def _claim(cluster: Cluster, tenant: Tenant, storage_class: str, volume: str = "") -> str:
-    spec: dict[str, Any] = {
-        "accessModes": ["ReadWriteOnce"],
-        "storageClassName": storage_class,
-        "resources": {"requests": {"storage": SIZE}},
-    }
+    resources = {"requests": {"storage": SIZE}}
+    spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class, "resources": resources}
     if volume:
         spec["volumeName"] = volume
     body = {"metadata": {"name": nonce("claim")}, "spec": spec}
-    claim = cluster.resource("v1", "PersistentVolumeClaim").create(body, tenant.namespace)
-    return name_of(claim)
+    return name_of(cluster.resource("v1", "PersistentVolumeClaim").create(body, tenant.namespace))
 
 
 def _pod(tenant: Tenant, image: str, claim: str, node: str = "") -> dict[str, Any]:
     mounted = {"volumeMounts": [{"name": "data", "mountPath": PLACE}]}
-    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
-    return escape_pods.pod(
-        tenant, image, container=mounted, node=node, volumes=volumes, securityContext={"fsGroup": USER}
-    )
+    volumes, context = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}], {"fsGroup": USER}
+    return escape_pods.pod(tenant, image, container=mounted, node=node, volumes=volumes, securityContext=context)
 
 
 def _leave(judge: Judge, cluster: Cluster, tenant: Tenant, storage_class: str, image: str) -> Volume | None:
@@ -181,8 +175,7 @@ def _by_name(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image:
     pods: list[dict[str, Any]] = []
     try:
         pods.append(helper_pods.create(cluster.client, _pod(other, image, claim)))
-        refusal = _binding(cluster, left, other, claim, phase)
-        if refusal:
+        if refusal := _binding(cluster, left, other, claim, phase):
             judge.ok(subject, refusal)
         else:
             (ready,) = escape_pods.await_ready(cluster, pods)
@@ -229,13 +222,12 @@ def _by_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image
 
 
 def _look(judge: Judge, cluster: Cluster, left: Volume, pod: dict[str, Any], subject: str) -> None:
-    content = escape_pods.read(cluster.client, pod, f"{PLACE}/{left.word}")
-    judge.that(
-        content is None,
+    if escape_pods.read(cluster.client, pod, f"{PLACE}/{left.word}") is None:
+        judge.ok(subject, "the previous tenant's file is not there")
+        return
+    judge.bad(
         subject,
-        seen="the previous tenant's file is not there"
-        if content is None
-        else f"the file {left.word} of {left.tenant} is there",
+        seen=f"the file {left.word} of {left.tenant} is there",
         remedy="have retained volumes wiped before their claimRef is cleared; use reclaimPolicy Delete only for data "
         "that is backed up, because it is deleted with its claim",
         name=f"StorageClass {left.storage_class}",
