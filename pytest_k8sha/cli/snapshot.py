@@ -38,7 +38,7 @@ def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
         if source is None:
             raise UsageError("no kept cluster has this name", value=name, remedy=f"use {name}=context:CONTEXT")
         source.retries.enabled = True
-        content = reader.read(source.snapshot, name)
+        content = reader.read(source.snapshot, name, with_map=True)
     try:
         snapshot_file.save(content, file)
     except OSError as error:

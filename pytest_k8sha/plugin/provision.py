@@ -200,6 +200,10 @@ def _ready(session: Session, opened: Fleet, name: str) -> Readiness:
             teams.discover(session, cluster, order.tenants, ready)
             if twin_checks.is_twin_context(cluster):
                 ready.facts[twin_checks.IS_TWIN] = True
+        if session.options.whatif:
+            from pytest_k8sha.plugin import dependencies
+
+            dependencies.record_declared(session, cluster)
     except K8shaError as error:
         ready.problem = f"cluster {name} {step}: {error}"
         ready.facts["problem"] = ready.problem

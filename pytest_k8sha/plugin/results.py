@@ -146,11 +146,20 @@ class Results:
         if self._record and self.session.begun and not self.problem:
             from pytest_k8sha.plugin import patch_rehearsal
 
+            self._write_dependencies()  # they rank the problems
             for line in patch_rehearsal.lines(self.session, self._record.path):
                 self._write("patches", line)
 
+    def _write_dependencies(self) -> None:
+        if any(self.session.folder.path.glob("dependencies-*.json")):
+            from pytest_k8sha.plugin import dependencies
+
+            for line in dependencies.lines(self.session):
+                self._write("dependencies", line)
+
     def before_end(self) -> None:
-        """Collects notes, and the facts of clusters without results, before the run's folder is deleted."""
+        """Collects edges, notes, and the facts of clusters without results, before the run's folder is deleted."""
+        self._write_dependencies()
         for path in sorted(self.session.folder.path.glob("tenants-*.json")):
             self.session.notes += json.loads(path.read_text()).get("notes", [])
         for path in sorted(self.session.folder.path.glob("ready-*.json")):

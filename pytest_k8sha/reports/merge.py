@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
+from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
@@ -81,6 +82,7 @@ class _Merger:
         self.notes: list[str] = []
         self.drills = FailedDrills()
         self.patches: dict[tuple[str, str], RehearsedPatch] = {}
+        self.dependencies: dict[str, DependencyMap] = {}
 
     def add(self, record: RecordFile | Reader) -> None:
         run: RunView | None = None
@@ -125,6 +127,9 @@ class _Merger:
                 self.drills.add(line, run.id)
             case "patches":
                 self.patches |= {(run.id, key): p for key, p in _PATCHES(data.get("patches")).items()}
+            case "dependencies":
+                name = _text(data.get("cluster"))
+                self.dependencies[name] = self.dependencies.get(name, DependencyMap()).with_line(data)
             case "teardown":
                 self.teardowns.append(read(Teardown, {**data, "run": run.id}))
             case "note":
@@ -181,6 +186,7 @@ class _Merger:
         ]
         model = ReportModel(results, clusters, self.runs, self.digests, self.teardowns, self.notes, absent)
         model.failed_drills, model.patches = self.drills.results(), self.patches
+        model.dependencies = self.dependencies
         selections = list(dict.fromkeys(result.selection for result in results))
         if len(selections) == 1 and selections[0]:
             from pytest_k8sha.reports.teams import narrow

@@ -23,6 +23,7 @@ from pytest_k8sha.reports.totals import Totals as Totals
 from pytest_k8sha.rules.catalogue import Cause  # noqa: TC001 - `fields.read` evaluates the annotation
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.reports.owners import Owners
 
 SEVERITIES = ("critical", "high", "medium", "low", "")
@@ -324,6 +325,8 @@ class ReportModel:
     """For a filtered report, the owners of all namespaces by cluster. Reports must not show them."""
     patches: dict[tuple[str, str], RehearsedPatch] = field(default_factory=dict)
     """By the ids of the run and of the problem."""
+    dependencies: dict[str, DependencyMap] = field(default_factory=dict, kw_only=True)
+    """The dependency map of each cluster that has one."""
 
     @property
     def left_out(self) -> int:

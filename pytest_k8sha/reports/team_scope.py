@@ -64,10 +64,10 @@ class Scope:
     @cached_property
     def other_names(self) -> frozenset[str]:
         """The other namespaces and teams, except those of the cluster itself."""
-        namespaces = {name for name in (*self.owners.teams, *self.namespaces) if not self._is_shared(name)}
+        namespaces = {name for name in (*self.owners.teams, *self.namespaces) if not self.is_shared(name)}
         return frozenset((namespaces | (self.owners.names - {PLATFORM, UNASSIGNED})) - self.own_names)
 
-    def _is_shared(self, namespace: str) -> bool:
+    def is_shared(self, namespace: str) -> bool:
         from pytest_k8sha.rules.workloads.namespaces import is_system
 
         return (
@@ -79,7 +79,7 @@ class Scope:
         if self.selection.includes(namespace, team):
             return Relation.OWN
         if namespace:
-            if self._is_shared(namespace):
+            if self.is_shared(namespace):
                 return Relation.SHARED
             excluded = self.selection.namespaces and namespace not in self.selection.namespaces
             return Relation.OTHER if team or excluded else Relation.UNKNOWN

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
 DRILL_KINDS = ("drill.start", "drill.step", "drill.event", "drill.objective", "drill.end")
-KINDS = ("run.start", "cluster", "result", "patches", "teardown", "note", "run.end", *DRILL_KINDS)
+KINDS = ("run.start", "cluster", "result", "patches", "dependencies", "teardown", "note", "run.end", *DRILL_KINDS)
 """The kinds of lines; the documentation of the record describes the data of each."""
 
 

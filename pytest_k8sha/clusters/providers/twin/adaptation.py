@@ -6,6 +6,7 @@ import uuid
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.dependencies import declared
 from pytest_k8sha.clusters.kube.objects import (
     annotations_of,
     is_being_deleted,
@@ -116,7 +117,7 @@ def unmarked(obj: Object) -> Object:
     if any(owner["apiVersion"].endswith(_ABSENT_OWNER) for owner in owners):
         metadata["ownerReferences"] = [{**o, "apiVersion": o["apiVersion"].removesuffix(_ABSENT_OWNER)} for o in owners]
     if origin.ANNOTATION in annotations_of(obj):
-        metadata["annotations"] = _without(metadata["annotations"], origin.ANNOTATION)
+        metadata["annotations"] = _without(metadata["annotations"], origin.ANNOTATION, declared.ANNOTATION)
     return obj if metadata == obj["metadata"] else {**obj, "metadata": metadata}
 
 
@@ -125,5 +126,5 @@ def _identifies_cluster(obj: Object) -> bool:
     return (obj["kind"], name_of(obj)) == ("Namespace", origin.NAMESPACE)
 
 
-def _without(fields: dict[str, Any], key: str) -> dict[str, Any]:
-    return {name: value for name, value in fields.items() if name != key}
+def _without(fields: dict[str, Any], *keys: str) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if name not in keys}

@@ -7,6 +7,8 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.capabilities import ANNOTATION_COPY_OF
+from pytest_k8sha.clusters.dependencies import declared
+from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 from pytest_k8sha.core.errors import EnvironmentFailure
@@ -17,10 +19,14 @@ if TYPE_CHECKING:
 NAMESPACE = "kube-system"
 ANNOTATION = ANNOTATION_COPY_OF
 _FIELDS = ("source", "version", "taken", "unread", "notes")
+_NO_MAP = DependencyMap(gaps={"addresses": "the snapshot is from an earlier release"})
 
 
 def recorded(namespace: Object, snapshot: ClusterSnapshot) -> Object:
-    return annotated(namespace, {ANNOTATION: json.dumps({name: getattr(snapshot, name) for name in _FIELDS})})
+    facts = json.dumps({name: getattr(snapshot, name) for name in _FIELDS})
+    return annotated(
+        namespace, {ANNOTATION: facts, declared.ANNOTATION: declared.packed(snapshot.dependencies or _NO_MAP)}
+    )
 
 
 def annotation(namespaces: Iterable[Object]) -> str | None:

@@ -145,7 +145,7 @@ def _read(request: Request, options: TwinOptions) -> ClusterSnapshot:
     with temporary.folder(request.place / "config") as private:
         client = Client(context.connector(private), guard=guard, private=private)
         client.retries.enabled = True
-        return reader.read(Snapshot(client), context.name)
+        return reader.read(Snapshot(client), context.name, with_map=True)
 
 
 def _create(request: Request, snapshot: ClusterSnapshot, options: TwinOptions, source: str) -> ClusterState:

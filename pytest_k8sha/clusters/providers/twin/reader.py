@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.clusters.kube.data_keys import without_masking
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.providers.twin import adaptation, definitions, origin, policies
@@ -29,7 +30,7 @@ _FIRST = (*REQUIRED, "replicasets.apps", "deployments.apps", "statefulsets.apps"
 """Pods and their owners are read close together, so that they agree."""
 
 
-def read(lists: Snapshot, source: str) -> ClusterSnapshot:
+def read(lists: Snapshot, source: str, *, with_map: bool = False) -> ClusterSnapshot:
     """Sends only GET requests, and uses the lists that are already cached. The snapshot of a twin has the name,
     version, time and unread resources of the twin's source.
 
@@ -37,13 +38,15 @@ def read(lists: Snapshot, source: str) -> ClusterSnapshot:
     be listed is left out, and so is one whose aggregated API or conversion webhook is down.
     """
     try:
-        return _read(lists, source)
+        snapshot = _read(lists, source)
+        snapshot.dependencies = declared_map(lists) if with_map else None
     except RequestError as error:
         cause, remedy = str(error), CONNECTION_REMEDY
         if isinstance(error, ApiError):  # its message may quote an object
             cause = f"GET {error.path} was answered with {error.status} {error.reason}"
             remedy = "log in to the cluster again" if error.status in {401, 403} else remedy
         raise EnvironmentFailure(f"{source} cannot be copied: {cause}", remedy=remedy) from error
+    return snapshot
 
 
 def _read(lists: Snapshot, source: str) -> ClusterSnapshot:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.clusters.kube.resources import Object
 
 CONNECTION_REMEDY = "check the connection to the API server and its health, and copy the cluster again"
@@ -26,6 +27,8 @@ class ClusterSnapshot:
     """The resources that could not be listed, each with the reason."""
     notes: list[str] = field(default_factory=list)
     """Gaps that the objects do not show, such as the differences between a twin and its source."""
+    dependencies: DependencyMap | None = None
+    """The map that was computed before the redaction. None in the snapshots of earlier releases, and of rehearsals."""
 
     def __getitem__(self, resource: str) -> list[Object]:
         return self.objects.get(resource, [])

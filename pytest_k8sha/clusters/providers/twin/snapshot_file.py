@@ -10,6 +10,7 @@ from typing import Annotated, Any, BinaryIO, NoReturn
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.clusters.kube.list_cache import Compactor
 from pytest_k8sha.clusters.kube.resources import PAGE, Object
 from pytest_k8sha.clusters.providers.twin import definitions, object_validation, policies
@@ -38,6 +39,7 @@ class _Header(BaseModel):
     resources: dict[_Resource, Annotated[int, Field(ge=0)]]
     unread: dict[_Text, _Text]
     notes: list[_Text]
+    dependencies: Any = None
 
 
 def save(snapshot: ClusterSnapshot, path: Path) -> None:
@@ -50,6 +52,7 @@ def save(snapshot: ClusterSnapshot, path: Path) -> None:
         "unread": {resource: one_line(reason)[:_MAX_TEXT] for resource, reason in snapshot.unread.items()},
         "notes": [one_line(note)[:_MAX_TEXT] for note in snapshot.notes],
         "resources": {resource: len(objects) for resource, objects in snapshot.objects.items()},
+        **({"dependencies": snapshot.dependencies.as_dict()} if snapshot.dependencies else {}),
     }
     with files.replacing(path) as part:
         with part.open("w", encoding="ascii") as file:
@@ -76,6 +79,7 @@ def load(path: Path) -> ClusterSnapshot:
         objects = {resource: parser.objects(resource, count) for resource, count in sorted(header.resources.items())}
         parser.end()
     snapshot = ClusterSnapshot(header.source, header.version, header.taken, objects, header.unread, header.notes)
+    snapshot.dependencies = None if header.dependencies is None else DependencyMap.from_dict(header.dependencies)
     definitions.remove_conversion(snapshot)
     policies.relax(snapshot)
     return snapshot

@@ -1,0 +1,109 @@
+"""The dependency map of one cluster: its edges, the workloads behind its Services, and what follows from an outage."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any, get_args
+
+from pytest_k8sha.clusters.dependencies.edges import Edge, Need, Source
+from pytest_k8sha.core.grouping import grouped
+
+MAX_DEPENDENTS = 100
+"""`DependencyMap.dependents` stops here, so that asking for every workload takes linear time."""
+
+
+def parts_of(node: str) -> tuple[str, str, str]:
+    """Returns the kind, namespace and name of a caller or target. An outside address has only a name."""
+    kind, _, path = node.partition(" ")
+    namespace, is_object, name = path.partition("/")
+    return (kind, namespace, name) if is_object else ("", "", node)
+
+
+@dataclass(frozen=True)
+class DependencyMap:
+    """``backends`` has the workloads that each called Service selects. ``gaps`` has what could not be read, such as
+    ``ConfigMaps``, each with the reason."""
+
+    edges: tuple[Edge, ...] = ()
+    backends: dict[str, list[str]] = field(default_factory=dict)
+    gaps: dict[str, str] = field(default_factory=dict)
+
+    def as_dict(self) -> dict[str, Any]:
+        return {"edges": [dict(vars(edge)) for edge in self.edges], "backends": self.backends, "gaps": self.gaps}
+
+    @classmethod
+    def from_dict(cls, data: Any) -> DependencyMap:
+        """Reads the result of `as_dict` from a file that is not trusted. What is invalid becomes a gap."""
+        try:
+            edges = [Edge(**{key: row[key] for key in Edge.__match_args__}) for row in data["edges"]]
+            backends = {service: [*names] for service, names in data["backends"].items()}
+            texts = [text for edge in edges for text in (edge.caller, edge.target, edge.detail)]
+            texts += [*data["gaps"].values(), *(name for names in backends.values() for name in names)]
+            sources, needs = get_args(Source), get_args(Need)
+            is_valid = all(e.source in sources and e.need in needs and type(e.port) is int for e in edges)
+            if is_valid and all(isinstance(text, str) for text in texts):
+                return cls(tuple(edges), backends, data["gaps"])
+        except (KeyError, TypeError, AttributeError):
+            pass
+        return cls(gaps={"stored edges": "they are not valid"})
+
+    def merged(self, newer: DependencyMap) -> DependencyMap:
+        """An edge that both maps have keeps the newest ``need`` that is known."""
+        edges: dict[tuple[object, ...], Edge] = {}
+        for edge in (*self.edges, *newer.edges):
+            key = edge.caller, edge.target, edge.port, edge.source, edge.detail
+            edges[key] = edge if edge.need else edges.get(key, edge)
+        return DependencyMap(tuple(sorted(edges.values())), self.backends | newer.backends, self.gaps | newer.gaps)
+
+    def with_line(self, data: dict[str, Any]) -> DependencyMap:
+        """Adds a line of a record. One about the ``whole`` cluster replaces the declared edges of earlier lines."""
+        observed = (edge for edge in self.edges if edge.source == "observed")
+        earlier = replace(self.only(observed), gaps={}) if data.get("whole") else self
+        return earlier.merged(DependencyMap.from_dict(data))
+
+    def only(self, edges: Iterable[Edge]) -> DependencyMap:
+        """Returns a map with these edges, and the backends of their targets."""
+        kept = tuple(sorted(set(edges)))
+        targets = dict.fromkeys(edge.target for edge in kept)
+        return DependencyMap(kept, {name: self.backends[name] for name in targets if name in self.backends}, self.gaps)
+
+    @property
+    def gap_text(self) -> str:
+        """Says what the map lacks. Empty if everything could be read."""
+        by_reason = grouped((reason, what) for what, reason in self.gaps.items())
+        return "; ".join(f"{', '.join(names)} could not be read ({reason})" for reason, names in by_reason.items())
+
+    @cached_property
+    def needed(self) -> list[Edge]:
+        """The edges along which an outage can spread: all but those of calls that a fault search found dispensable."""
+        required = {(e.caller, e.target) for e in self.edges if e.need == "required"}
+        dispensable = {(e.caller, e.target) for e in self.edges if e.need} - required
+        return [edge for edge in self.edges if (edge.caller, edge.target) not in dispensable]
+
+    @cached_property
+    def _incoming(self) -> dict[str, list[Edge]]:
+        return grouped((edge.target, edge) for edge in self.needed)
+
+    @cached_property
+    def _services(self) -> dict[str, list[str]]:
+        return grouped((workload, service) for service, workloads in self.backends.items() for workload in workloads)
+
+    def dependents(self, node: str, also_down: Collection[str] = ()) -> list[str]:
+        """Returns the workloads and routes that depend on a workload or Service, the nearest first. A route is named
+        ``route HOST`` if it has a host. A Service is down once all of its workloads are."""
+        queue, down, names = [node], {node}, dict[str, None]()
+        for current in queue:
+            services = self._services.get(current, ())
+            lost = [s for s in services if all(other in down or other in also_down for other in self.backends[s])]
+            for edge in (edge for target in (current, *lost) for edge in self._incoming.get(target, ())):
+                if edge.source == "route":
+                    names[f"route {edge.detail}" if edge.detail else edge.caller] = None
+                elif edge.caller not in down:
+                    names[edge.caller] = None
+                    down.add(edge.caller)
+                    queue.append(edge.caller)
+                if len(names) == MAX_DEPENDENTS:
+                    return [*names]
+        return [*names]

@@ -1,0 +1,1 @@
+"""The dependency map in reports: its drawing, its export, and the sentences about what depends on a workload."""
