@@ -106,8 +106,9 @@ def exceptions(function: F) -> F:
 
 
 def exports(function: F) -> F:
-    """Adds ``--sarif``, ``--junit`` and ``--openreports``, whose values are paths or None."""
+    """Adds ``--sarif``, ``--junit``, ``--openreports`` and ``--dot``, whose values are paths or None."""
     file = click.Path(path_type=Path, dir_okay=False)
+    function = click.option("--dot", type=file, help="Write the dependency map to this file for Graphviz.")(function)
     function = click.option("--openreports", type=file, help="Write the results to this file as OpenReports.")(function)
     function = click.option("--junit", type=file, help="Write the results to this file as JUnit XML.")(function)
     return click.option("--sarif", type=file, help="Write the findings to this file as SARIF 2.1.0.")(function)

@@ -49,6 +49,7 @@ def report(
     details: bool,
     as_json: bool,
     openreports: Path | None = None,
+    dot: Path | None = None,
 ) -> None:
     """Generate index.html from RECORDs: files, or folders that hold a record.
 
@@ -69,8 +70,10 @@ def report(
     if result := drill.load(current_files):
         if exceptions:
             raise UsageError("--exceptions does not apply to a drill, whose verdict is the recorded one")
-        if team or namespace or sarif or junit or openreports:
-            problem = "--team, --namespace, --sarif, --junit and --openreports do not apply to the report of a drill"
+        if team or namespace or sarif or junit or openreports or dot:
+            problem = (
+                "--team, --namespace, --sarif, --junit, --openreports and --dot do not apply to the report of a drill"
+            )
             raise UsageError(problem)
         folder = out or current_files[0].parent
         _drill_report(result, earlier_files, folder, controls_file, with_pdf=with_pdf, as_json=as_json)
@@ -82,7 +85,7 @@ def report(
     earlier_model = load(earlier_files) if earlier_files else None
     accepted = apply(model, rules[1], str(rules[0])) if rules else None
     page = make(current_files, out or current_files[0].parent, model=model, earlier=earlier_files, exceptions=accepted)
-    exports.write(model, sarif=sarif, junit=junit, openreports=openreports)
+    exports.write(model, sarif=sarif, junit=junit, openreports=openreports, dot=dot)
     printed = {}
     if with_pdf:
         summary_page = html.render_summary(model, compare(model, earlier_model) if earlier_model else None)

@@ -39,6 +39,7 @@ class RunRequest:
     keep: bool = False
     plugin_options: Sequence[str] = ()
     openreports: Path | None = None
+    dot: Path | None = None
 
     def execute(self, selection: Selection, pytest_args: Sequence[str] = ()) -> tuple[int, Outcome | None]:
         """Returns the exit code, and the outcome if the run wrote a record."""
@@ -94,10 +95,10 @@ class RunRequest:
             try:
                 page = outcome and outcome.page
             finally:
-                if model and (self.sarif or self.junit or self.openreports):
+                if model and (self.sarif or self.junit or self.openreports or self.dot):
                     from pytest_k8sha.reports import exports
 
-                    exports.write(model, sarif=self.sarif, junit=self.junit, openreports=self.openreports)
+                    exports.write(model, sarif=self.sarif, junit=self.junit, openreports=self.openreports, dot=self.dot)
         status = pytest_process.exit_code(code, model, interrupted=interrupted)
         finished = status in {0, 1, NOTHING_EVALUATED, INTERRUPTED}
         if quiet and not finished and code != 4 and not (model and model.missing):

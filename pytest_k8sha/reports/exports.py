@@ -1,4 +1,4 @@
-"""Exports the results of all checks as SARIF 2.1.0, JUnit XML and OpenReports."""
+"""Exports the results of all checks as SARIF 2.1.0, JUnit XML and OpenReports, and the dependency map as DOT."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
+from pytest_k8sha.reports.dependencies.text import as_dot
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, of_result, offenders
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.reports.openreports import of_run
@@ -34,11 +35,13 @@ def write(
     junit: Path | None,
     new: Collection[str] | None = None,
     openreports: Path | None = None,
+    dot: Path | None = None,
 ) -> None:
     """Writes the files that are named. Raises `EnvironmentFailure`."""
     contents = {sarif: json.dumps(as_sarif(model, new))} if sarif else {}
     contents |= {junit: as_junit(model)} if junit else {}
     contents |= {openreports: json.dumps(of_run(model))} if openreports else {}
+    contents |= {dot: as_dot(model.dependencies)} if dot else {}
     for path, text in contents.items():
         try:
             path.parent.mkdir(parents=True, exist_ok=True)

@@ -17,12 +17,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import __version__
+from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core import clock, commands, files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.reports import copies, labels, skipped
 from pytest_k8sha.reports.availability import section
+from pytest_k8sha.reports.dependencies import drawing
+from pytest_k8sha.reports.dependencies import text as map_text
 from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.findings import foreign_clusters, of_result
 from pytest_k8sha.reports.fleet import fleet
@@ -158,6 +161,7 @@ def render(model: ReportModel, comparison: Comparison | None = None, exceptions:
         answers=answer.answers(model),
         is_whatif=answer.is_whole_run(model),
         heat_map=heat_map,
+        maps={name: m for name, m in model.dependencies.items() if m.edges or m.gaps},
         usages=usages(model.results),
         fleet=fleet(model.results),
         style=Markup(style),  # noqa: S704 - files of this package
@@ -235,6 +239,7 @@ def _environment() -> Environment:
         plural=labels.plural, judged=labels.judged,
         first_seen=labels.first_seen, bar=_bar, rank=severity_rank, together=together,
         interval=interval, called=called, measured=measured, copy_notice=copies.notice, command=commands.command,
+        map_drawing=drawing, map_text=map_text, parts_of=parts_of,
     )  # fmt: skip
     return env
 

@@ -63,6 +63,7 @@ def as_json(
         "comparison": changed,
         "exceptions": _exceptions(exceptions) if exceptions else None,
         "results": [_result(result) for result in model.results],
+        "dependencies": {cluster: dependencies.as_dict() for cluster, dependencies in model.dependencies.items()},
         "teardowns": [asdict(item) for item in model.teardowns],
         "notes": model.notes,
         "runs": [
@@ -108,6 +109,7 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
         "consequence": problem.consequence.name.lower(),
         "purpose": problem.purpose,
         "minor": problem.minor,
+        "dependents": list(problem.dependents),
         "accepted": problem.accepted,
         "fix": {**_fix(fix, target), "partial": bool(fix_text.unresolved(problem))} if fix else None,
         "rehearsal": {"verdict": str(problem.rehearsal.verdict), "text": problem.rehearsal.text},

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.reports import exposure, legacy_findings
@@ -18,6 +18,9 @@ from pytest_k8sha.reports.model import Finding, Result, Selection
 from pytest_k8sha.reports.owners import Owners, namespace_of, namespace_of_ref
 from pytest_k8sha.reports.whatif import rows as whatif
 from pytest_k8sha.rules.judge import Judge
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.fix import Change
 
 HIDDEN = "[not shown]"
 """Replaces the name of another team, or of one of its namespaces or objects."""
@@ -148,6 +151,8 @@ class Scope:
         return narrowed
 
     def _masked(self, finding: Finding, suite: str) -> Finding:
+        if finding.fix and any(c.kind == "NetworkPolicy" and self.names_others(_peers(c)) for c in finding.fix.changes):
+            finding = replace(finding, fix=None)  # it has the calls of other teams, and would cut them off without
         if finding.related:
             finding = replace(finding, related=tuple(ref for ref in finding.related if self._may_show(ref, finding)))
         if finding.verdict is not Verdict.FAILED:
@@ -288,6 +293,13 @@ def _is_cluster_wide(finding: Finding) -> bool:
 def _names_in_text(finding: Finding, suite: str) -> set[str]:
     names = references(f"{finding.subject}\n{finding.seen}")
     return names | set(_WORD.findall(finding.subject)) if suite == "tenancy" else names
+
+
+def _peers(change: Change) -> str:
+    """The namespaces that a new NetworkPolicy admits one by one."""
+    rules = change.body["spec"].get("ingress", ()) if change.action == "create" else ()
+    selectors = (peer.get("namespaceSelector", {}) for rule in rules for peer in rule.get("from", ()))
+    return " ".join(f"namespace {name}" for selector in selectors for name in selector.get("matchLabels", {}).values())
 
 
 def _count(findings: Iterable[Finding]) -> Counter[Verdict]:

@@ -14,6 +14,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import copies, fix_text, gaps, missing_rights, summary
+from pytest_k8sha.reports.dependencies.text import POSSIBLE
 from pytest_k8sha.reports.fix_plan import Target, can_be_printed
 from pytest_k8sha.reports.labels import headline, judged, listed, plural
 from pytest_k8sha.reports.problems import TodoItem, problems, todo_list
@@ -162,6 +163,8 @@ class Overview:
         if add_ons:
             text = f"add-ons with minor problems: {listed(add_ons, ADD_ONS)}"
             yield Part([(_TITLES, [cut(text, 1)]), (_TOP_FIXES, [cut(text, 2)])])
+        if any(problem.dependents for item in shown for problem in item.problems):
+            yield Part([(_TITLES, [POSSIBLE])])
         hidden = Counter(problem.minor for item in items if item not in shown for problem in item.problems)
         counts = [f"{hidden[minor]:,} {kind}" for minor, kind in ((False, "urgent"), (True, "minor")) if hidden[minor]]
         label = f"not listed: {' and '.join(counts)}; all problems" if counts else "details"
@@ -227,6 +230,8 @@ class Overview:
             yield _status(model.filter_notice)
         if notice := copies.notice(model):
             yield _status(notice)
+        if incomplete := [f"{name}: {m.gap_text}" for name, m in model.dependencies.items() if m.gaps]:
+            yield _status(f"incomplete dependency map of {listed(incomplete, 2)}")
         if reasons := gaps.unreliable(model):
             yield _status(f"warning: {'; '.join(sorted(reasons, key=len))}", 3)
         if unusable := [cluster for cluster in model.clusters if cluster.problem]:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.reports import fix_text
+from pytest_k8sha.reports.dependencies.text import POSSIBLE, depend_on
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, severity_rank
@@ -181,6 +182,8 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
     problem, item = row.problem, entry.item
     if item and problem.title != item.title:
         yield Part("text", "Problem", cut(problem.title))
+    if problem.dependents:
+        yield Part("text", "Dependents", cut(depend_on(problem.dependents, limit=10)), POSSIBLE)
     if problem.remedy and not (item and problem.remedy == item.remedy):
         yield Part("text", "Remedy", cut(problem.remedy))
     if fix := problem.fix:

@@ -24,6 +24,7 @@ KEYS = ("services", *SPELLINGS["services"])
 """The top-level keys that identify a BIA."""
 
 Strategy = Literal["backup-restore", "cold-standby", "warm-standby", "hot-standby"]
+_WORKLOADS = "its workloads and Services as NAMESPACE/NAME, or its outside hosts; default: those with its name"
 
 HOUR = 3600.0
 RTO_TIERS = ((HOUR, "under 1 h"), (4 * HOUR, "under 4 h"), (24 * HOUR, "under 24 h"), (72 * HOUR, "under 72 h"))
@@ -55,6 +56,7 @@ class Service(Entry):
     impact: str | dict[str, Any] = Field(default="", description="the impact of an outage, as text or by area")
     priority: int = Field(default=0, ge=0, description="the order of recovery, 1 first; 0: not set")
     strategy: Strategy | None = Field(default=None, description="how it recovers; default: see recovery_strategies")
+    workloads: list[str] = Field(default_factory=list, description=_WORKLOADS)
 
 
 class Resource(Entry):
@@ -66,6 +68,7 @@ class Resource(Entry):
     rto: Length | None = Field(default=None, description="recovery time objective, if any")
     rpo: Length | None = Field(default=None, description="recovery point objective, if any")
     ha_config: dict[str, Any] = Field(default_factory=dict, description="replicas, backup_frequency …")
+    workloads: list[str] = Field(default_factory=list, description=_WORKLOADS)
 
 
 class Scenario(Entry):

@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core.safety import hash_chain, record_line
 
 _ROLES = frozenset({"operator", "witness", "approver", "owner", "participants", "answered_by"})
@@ -47,11 +48,24 @@ class Pseudonyms:
     ) -> None:
         self.counts: Counter[str] = Counter()
         self._pseudonyms: dict[str, str] = {}
+        records = list(records)
         fields = [field for record in records for line in record.lines for field in _fields("", line["data"])]
         people = {value for key, value in fields if key in _ROLES}
         people |= {re.split(r"[<(\uff08]", person)[0] for person in people}  # Ada Okafor <ada@example.com>
         sources = [*(value for _, value in fields), *attachments]
         hosts = {host for text in sources for host in re.findall(_URL_HOST, text) if "." in host}
+        edges = [
+            e
+            for r in records
+            for n in r.lines
+            if n["kind"] == "dependencies"
+            for e in DependencyMap.from_dict(n["data"]).edges
+        ]
+        hosts |= {
+            edge.detail if edge.source == "route" else edge.target
+            for edge in edges
+            if edge.source == "route" or " " not in edge.target
+        }
         email, address, user = _ADDRESSES
         groups = [email, address, _group("host", hosts), _group("text", texts), _group("person", people), user]
         # A match that begins or ends with a Chinese character needs no boundary there.

@@ -77,6 +77,8 @@ class Problem:
     """The absorbed cause that its title names. Empty for a minor problem."""
     rehearsal: RehearsedPatch = field(default=RehearsedPatch(), compare=False)
     """What its patch did on a copy."""
+    dependents: tuple[str, ...] = field(default=(), compare=False)
+    """If it is an outage: the workloads and routes that depend on its object."""
 
     @property
     def entry(self) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.reports.copies import REHEARSALS
+from pytest_k8sha.reports.dependencies.text import depend_on
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.problems.cause_table import cause_named
@@ -51,7 +52,14 @@ def _rank(problem: Problem) -> tuple[int, ...]:
     is_local = not (cause and (cause.cluster_wide or cause.object == "cluster"))
     stays_down = any(f.check.startswith(REHEARSALS) and f.code != "replicas-colocated" for f in problem.findings)
     tier = _PURPOSES.index(problem.purpose) + problem.minor
-    return tier, problem.consequence, not stays_down, -severity_rank(problem.severity), is_local
+    return (
+        tier,
+        problem.consequence,
+        not stays_down,
+        -severity_rank(problem.severity),
+        is_local,
+        -len(problem.dependents),
+    )
 
 
 def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
@@ -68,6 +76,10 @@ def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
         remedy = cause.remedy if cause else ""
     if cause and first.purpose and (event := cause.stops.get(first.variant)):
         text += f": {_OUTAGES[first.purpose]} {event}"
+    if dependents := list(dict.fromkeys(name for problem in group for name in problem.dependents)):
+        with_dependents = {problem.object for problem in group if problem.dependents}
+        pronoun = "them" if len(with_dependents) > 1 else with_dependents.pop().partition(" ")[2] if group[1:] else "it"
+        text += f"; {depend_on(dependents, pronoun)}"
     return TodoItem(first.cause, text, remedy, tuple(group), name)
 
 

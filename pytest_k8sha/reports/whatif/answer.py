@@ -7,13 +7,19 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, zip_longest
+from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.copies import REHEARSALS
+from pytest_k8sha.reports.dependencies.text import depend_on
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.legacy_findings import objects_in
 from pytest_k8sha.reports.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
 from pytest_k8sha.reports.whatif import rows
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 
 _ON_REQUEST = (*REHEARSALS, "AVL-UPG-")
 _CHECKS = (*_ON_REQUEST, "AVL-STA-")
@@ -52,6 +58,8 @@ class Answer:
     results: list[Result]
     sentences: list[Sentence]
     unknown: list[str]
+    outages: list[str] = field(default_factory=list)
+    """A sentence for each workload that goes down and that others depend on, the one with the most dependents first."""
 
     @property
     def scope(self) -> str:
@@ -69,7 +77,41 @@ def answers(model: ReportModel) -> list[Answer]:
     """Returns an answer for each cluster with a rehearsal, starting with the most failures."""
     clusters = sorted((c for c in model.clusters if _was_rehearsed(c.results)), key=lambda c: -c.totals.failed)
     by_cluster = {c.name: [result for result in c.results if result.check.startswith(_CHECKS)] for c in clusters}
-    return [Answer(name, results, _sentences(results), _unknown(results)) for name, results in by_cluster.items()]
+    return [
+        Answer(name, results, _sentences(results), _unknown(results), _outages(results, model.dependencies.get(name)))
+        for name, results in by_cluster.items()
+    ]
+
+
+def _outages(results: Sequence[Result], dependencies: DependencyMap | None) -> list[str]:
+    if not (dependencies and dependencies.edges):
+        return []
+    accepted = {finding.subject for result in results for finding in result.findings if finding.accepted}
+    effects = (row for result in results for row in rows.effects(result) if row.verdict in _OPEN and not row.blocker)
+    merged: dict[str, tuple[int, Sentence]] = {}
+    for (action, scenario), down in grouped(
+        ((r.action, r.scenario), r) for r in effects if r.before and not r.lowest
+    ).items():
+        names = {row.workload for row in down}
+        for row in (row for row in down if row.workload not in accepted):
+            if dependents := dependencies.dependents(row.workload, names):
+                state = (
+                    "may be down"
+                    if row.verdict is Verdict.INCONCLUSIVE
+                    else "is briefly down"
+                    if row.after
+                    else "is down"
+                )
+                text = f"{row.workload} {state}; {depend_on(dependents)}"
+                text = (
+                    text
+                    if action == "lose"
+                    else f"After {'the upgrade' if action == 'upgrade' else f'draining {scenario}'}, {text}"
+                )
+                merged.setdefault(text, (-len(dependents), Sentence(row.verdict, text)))[1].losses += [scenario] * (
+                    action == "lose"
+                )
+    return [sentence.text for _, sentence in sorted(merged.values(), key=lambda pair: pair[0])]
 
 
 def _was_rehearsed(results: Sequence[Result]) -> bool:

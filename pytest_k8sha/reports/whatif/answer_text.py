@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, printable
+from pytest_k8sha.reports.dependencies.text import POSSIBLE
 from pytest_k8sha.reports.screen import COLUMNS, Part, wrap
 from pytest_k8sha.reports.whatif.answer import Sentence, answers
 from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Grid, HeatMap
@@ -32,6 +33,8 @@ def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[Pa
         versions = ([*heading, *_sentences(answer.sentences, count, arguments)] for count in _SENTENCES)
         sentences = Part([*enumerate(versions, priority)])
         yield sentences
+        if answer.outages:
+            yield Part([*enumerate((_outages(answer.outages, count) for count in _UNKNOWN), priority)], sentences)
         grid = Grid(answer.results)
         if grid.workloads:
             yield Part([*enumerate((_widest_map(grid, count) for count in _WORKLOADS), priority + 1)], sentences)
@@ -49,6 +52,11 @@ def _sentences(sentences: Sequence[Sentence], count: int, arguments: str) -> lis
         lines += [f"  and {rest.pop(verdict):,} more {verdict}: {command}{arguments}"] if verdict in rest else []
     lines += [f"  and {rest.total():,} more without a finding, in the report"] if rest else []
     return lines
+
+
+def _outages(texts: Sequence[str], count: int) -> list[str]:
+    share = f" ({count} of {len(texts):,})" if texts[count:] else ""
+    return ["", f"Dependents{share}. {POSSIBLE}", *(line for t in texts[:count] for line in wrap(t, "* ", limit=3))]
 
 
 def _unknown(texts: Sequence[str], count: int, arguments: str) -> list[str]:

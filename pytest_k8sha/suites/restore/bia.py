@@ -7,17 +7,22 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.dependencies.declared import declared_map
+from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.safety.hash_chain import Reader
 from pytest_k8sha.disaster_recovery.backup import reliability
 from pytest_k8sha.disaster_recovery.continuity import bia as impact
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import verdict, within
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.suites.restore import bia_map
 from pytest_k8sha.suites.restore.controls import CONTINUITY
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.disaster_recovery.continuity.bia import Bia
     from pytest_k8sha.rules.judge import Judge
@@ -38,10 +43,21 @@ def loaded(path: Path | None) -> Bia:
     severity="high",
     why="A service with an RTO of 15 minutes is down for four hours if its database takes four hours to recover.",
     remedy="Speed up the recovery of the dependency, or relax the objective.",
-    causes=[Cause("objectives-not-feasible")],
+    causes=[
+        Cause("objectives-not-feasible"),
+        Cause("bia-incomplete", "hygiene", "The impact analysis omits {object}", code="dependency-omitted"),
+    ],
+    reads=["cronjobs.batch", "jobs.batch", "replicasets.apps"],
 )
-def check_dependencies(restore_plan: Plan, judge: Judge) -> None:
-    fitting(judge, loaded(restore_plan.bia))
+def check_dependencies(restore_plan: Plan, judge: Judge, cluster: Cluster) -> None:
+    """Also compares the file with the declared calls of the cluster, and the observed ones in the plan's records."""
+    fitting(judge, bia := loaded(restore_plan.bia))
+    observed = DependencyMap()
+    for line in (line for path in restore_plan.records for line in Reader(path).lines):
+        if line["kind"] == "dependencies":
+            observed = observed.with_line(line["data"])
+    declared = declared_map(cluster.snapshot).as_dict()
+    bia_map.compare(judge, bia, observed.with_line({**declared, "whole": True}))
 
 
 def fitting(judge: Judge, bia: Bia) -> None:

@@ -7,11 +7,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.dependencies.declared import declared_map
+from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Change, Fix
-from pytest_k8sha.rules.tenancy.fixes import pod_specs
+from pytest_k8sha.rules.tenancy.fixes import known_calls, pod_specs
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network import policy
 from pytest_k8sha.rules.tenancy.network.rules import Rules
@@ -25,7 +27,8 @@ NAME = "deny-other-tenants"
 
 @dataclass(frozen=True)
 class Isolation:
-    """The fix for a tenant, and the NetworkPolicies of each namespace that it changes, as they are afterwards."""
+    """The fix for a tenant, and the NetworkPolicies of each namespace that it changes, as they are afterwards but
+    without those for known calls."""
 
     fix: Fix
     policies: Mapping[str, Sequence[policy.Policy]]
@@ -48,23 +51,43 @@ def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Iso
     if any(visitor <= labels.get(name, {}).items() for visitor in visitors for name in foreign):
         return None
     allowed = {"key": policy.NAME_LABEL, "operator": "In", "values": sorted(labels.keys() - foreign)}
-    closed = {name: result for name in tenant.namespaces if (result := _close(cluster, name, allowed))}
+    closed = {name: result for name in tenant.namespaces if (result := _close(cluster, name, allowed, foreign))}
     if not closed:
         return None
+    dependencies = declared_map(cluster.snapshot)
+    calls = [e for e in dependencies.edges if parts_of(e.target)[1] in closed and parts_of(e.caller)[1] in foreign]
+    admitted, allowing = {}, dict[str, dict[str, Any]]()
+    for edge in calls:
+        _, namespace, service = parts_of(edge.target)
+        if edge.source == "route":  # of another tenant, whose controller is unknown
+            return None
+        if found := known_calls.allow_rule(cluster, edge, Rules.of(cluster, namespace).policies):
+            # It is created first, and must not isolate its pods from the clients that the next policy admits.
+            rules = [_narrowed({}, allowed)] * any(
+                change.name == NAME and change.action == "create" for change in closed[namespace][0]
+            )
+            manifest = allowing.setdefault(
+                edge.target, _manifest(f"allow-calls-to-{service}", namespace, found[0], rules)
+            )
+            manifest["spec"]["ingress"] += [found[1]] * (found[1] not in manifest["spec"]["ingress"])
+            admitted[f"{edge.caller.partition(' ')[2]} to {namespace}/{service}"] = None
     summary = (
         f"Admit connections to {listed(closed)} only from the current namespaces of {tenant} and of the "
         "platform; the pods of other tenants lose access, and so do hostNetwork pods on other nodes, such as a "
-        "metrics scraper. Egress and DNS do not change."
+        "metrics scraper. Egress and DNS do not change. Calls of other tenants that the dependency map does not know "
+        f"are not allowed{f' ({dependencies.gap_text})' if dependencies.gaps else ''}"
+        f"{f'; it keeps {listed(admitted)}' if admitted else ''}."
     )
-    fix = Fix(summary, tuple(change for needed, _ in closed.values() for change in needed))
+    creations = (changes.create(manifest) for manifest in allowing.values())
+    fix = Fix(summary, (*creations, *(change for needed, _ in closed.values() for change in needed)))
     return Isolation(fix, {name: policies for name, (_, policies) in closed.items()})
 
 
 def _close(
-    cluster: Cluster, namespace: str, allowed: dict[str, Any]
+    cluster: Cluster, namespace: str, allowed: dict[str, Any], foreign: set[str]
 ) -> tuple[list[Change], list[policy.Policy]] | None:
     rules, templates = Rules.of(cluster, namespace), pod_specs.read(cluster, namespace)
-    if rules.admin or rules.unevaluated or templates is None or _is_exposed(cluster, namespace, templates):
+    if rules.admin or rules.unevaluated or templates is None or _is_exposed(cluster, namespace, templates, foreign):
         return None
     needed, policies = [], []
     objects = cluster.snapshot.current(policy.API_VERSION, "NetworkPolicy", namespace)
@@ -84,15 +107,16 @@ def _close(
         isolated = any(selector.matches(labels_of(pod)) for selector in selectors for pod in templates.values())
         if isolated or any(name_of(obj) == NAME for obj in objects):
             return None
-        manifest = {
-            "apiVersion": policy.API_VERSION,
-            "kind": "NetworkPolicy",
-            "metadata": {"name": NAME, "namespace": namespace},
-            "spec": {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [_narrowed({}, allowed)]},
-        }
+        manifest = _manifest(NAME, namespace, {}, [_narrowed({}, allowed)])
         needed.append(changes.create(manifest, next(iter(objects), None)))
         policies.append(policy.of(manifest))
     return (needed, policies) if needed else None
+
+
+def _manifest(name: str, namespace: str, pods: dict[str, Any], rules: list[dict[str, Any]]) -> dict[str, Any]:
+    spec = {"podSelector": pods, "policyTypes": ["Ingress"], "ingress": rules}
+    metadata = {"name": name, "namespace": namespace}
+    return {"apiVersion": policy.API_VERSION, "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}
 
 
 def _narrowed(rule: Mapping[str, Any], allowed: dict[str, Any]) -> dict[str, Any]:
@@ -106,12 +130,13 @@ def _narrowed(rule: Mapping[str, Any], allowed: dict[str, Any]) -> dict[str, Any
     return {**rule, "from": peers}
 
 
-def _is_exposed(cluster: Cluster, namespace: str, templates: Mapping[str, Mapping[str, Any]]) -> bool:
+def _is_exposed(cluster: Cluster, namespace: str, templates: pod_specs.Templates, foreign: set[str]) -> bool:
     """Whether clients that are not pods may connect: no namespaceSelector matches a load balancer or the API server."""
     current = cluster.snapshot.current
     services = [service["spec"] for service in current("v1", "Service", namespace)]
     ports = [port for pod in templates.values() for c in pod_specs.containers(pod) for port in c.get("ports") or ()]
-    routes = [k for k in cluster.kinds if k.group.endswith(policy.GROUP) and k.kind.endswith(("Ingress", "Route"))]
+    kinds = [k for k in cluster.kinds if k.group.endswith(policy.GROUP) and k.kind.endswith(("Ingress", "Route"))]
+    routes = (route for kind in kinds for route in current(kind.api_version, kind.kind, namespace))
     webhooks = [
         webhook["clientConfig"].get("service") or {}
         for kind in ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
@@ -121,6 +146,6 @@ def _is_exposed(cluster: Cluster, namespace: str, templates: Mapping[str, Mappin
     return (
         any(spec.get("type") in {"LoadBalancer", "NodePort"} or spec.get("externalIPs") for spec in services)
         or any(port.get("hostPort") for port in ports)
-        or any(current(kind.api_version, kind.kind, namespace) for kind in routes)
+        or not all(known_calls.is_served_by_pods(cluster, route, foreign) for route in routes)
         or any(service.get("namespace") == namespace for service in webhooks)
     )
