@@ -102,7 +102,7 @@ class Abort:
         def look() -> Observation:
             samples = probe.samples()
             silent = _check_stalled(probe, samples)
-            return silent or any_of([clause.look(samples) for clause in self.clauses])
+            return any_of([clause.look(samples) for clause in self.clauses]) if silent is None else silent
 
         return look
 

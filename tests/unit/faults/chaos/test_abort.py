@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.cli.chaos_view import COLUMNS, budget_left, sparkline
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort, any_of
 from pytest_k8sha.faults.chaos.engine import Observation
@@ -163,3 +165,8 @@ def test_the_sparkline_shows_the_last_minute() -> None:
 def test_what_is_left_of_the_budget_is_shown(tmp_path: Path, objective: str | None, left: str) -> None:
     """By the worse end of what was seen: two seconds and a little, and a fifth of all requests."""
     assert budget_left(seen(tmp_path / "samples", objective)) == left
+
+
+def test_a_probe_that_has_stalled_gives_no_data() -> None:
+    probe = SimpleNamespace(rate=10.0, timeout=1.0, began=clock.now() - 600, samples=list)
+    assert Abort.parse("error_rate > 20%").of(probe)().holds is None
