@@ -42,6 +42,7 @@ nav:
 - Tests in CI:
   - writing-tests.md
   - fault-injection.md
+  - dependencies.md
   - chaos-mesh.md
   - lint.md
   - ci.md

@@ -173,7 +173,13 @@ class ClusterInTest:
         self.record_edges([proxy.edge(dependency, self._request.node.nodeid) for dependency in sorted(seen)])
 
     def record_edges(self, edges: list[Edge]) -> None:
-        pass
+        """Adds observed edges to the dependency map, beside those that their callers' namespaces declare."""
+        from pytest_k8sha.plugin import dependencies
+
+        namespaces = self._proxy.application.namespaces if self._proxy else []
+        self.cluster.snapshot.forget()
+        declared = dependencies.declared_edges_of(self.cluster, namespaces) if namespaces else []
+        dependencies.record_edges(self.session, self.cluster, [*declared, *edges])
 
     def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None:
         from pytest_k8sha.plugin import inline_checks

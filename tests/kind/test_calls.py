@@ -35,6 +35,8 @@ def team(engine, images, tmp_path_factory):
 
 
 def test_the_corrected_example_passes(team):
+    example = (ROOT / "examples" / STORE / "test_bookstore.py").read_text().partition("\n\n\n")[2]
+    assert f"```python\n{example}```" in (ROOT / "README.md").read_text()
     (result,) = team.passes(f"test_bookstore.py {DEV}", STORE)
     assert {row["call"]: row["dependency"].split()[0] for row in result["tables"]["dependencies"]} == {
         "frontend -> catalog": "required",
@@ -48,7 +50,13 @@ def test_the_corrected_example_passes(team):
 def test_the_search_finds_each_planted_flaw_and_its_command_replays_it(team):
     (result,) = team.results(f"pytest test_flawed.py {DEV} || [ $? = 1 ]", STORE)
     problems = dict(re.findall(r"(?m)^- (.*)\n +(pytest .*)$", result["reason"]))
-    flaws = ("retries multiply", "gives up on catalog", "no timeout for recommendations", "requires stock", "not recover")
+    flaws = (
+        "retries multiply",
+        "gives up on catalog",
+        "no timeout for recommendations",
+        "requires stock",
+        "not recover",
+    )
     assert sorted(sum(flaw in problem for problem in problems) for flaw in flaws) == [1] * len(problems) == [1] * 5
     [(problem, command)] = [item for item in problems.items() if "no timeout" in item[0]]
     (replay,) = team.results(f"{command} || [ $? = 1 ]", STORE)
@@ -98,5 +106,7 @@ steps:
 def test_a_drill_step_makes_a_call_hang(engine, team):
     (team.home / STORE / "namespace.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: store}}")
     (team.home / STORE / "stock.drill.yaml").write_text(DRILL)
-    assert "calls from catalog to stock were held" in team.run("k8sha drill run stock.drill.yaml --cluster dev=kind 2>&1", STORE)
+    assert "calls from catalog to stock were held" in team.run(
+        "k8sha drill run stock.drill.yaml --cluster dev=kind 2>&1", STORE
+    )
     assert not rules(engine, team)

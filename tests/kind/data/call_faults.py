@@ -47,7 +47,12 @@ def page(cluster, store):
 
 
 def test_each_fault_reaches_only_its_caller_and_its_target(cluster, call):
-    effects = {"refuse": "ConnectionRefusedError", "hang": "TimeoutError", "delay 3s": "TimeoutError", "status 429": "429"}
+    effects = {
+        "refuse": "ConnectionRefusedError",
+        "hang": "TimeoutError",
+        "delay 3s": "TimeoutError",
+        "status 429": "429",
+    }
     for action, effect in effects.items():
         with cluster.break_calls(f"catalog -> prices {action}"):
             assert call("catalog", "http://prices") == effect
@@ -55,7 +60,9 @@ def test_each_fault_reaches_only_its_caller_and_its_target(cluster, call):
         assert call("catalog", "http://prices") == "200"
 
 
-@pytest.mark.parametrize(("action", "copies", "seconds"), [("delay 500ms", 7, 0.5), ("hang", "some", 1), ("refuse", "some", 0)])
+@pytest.mark.parametrize(
+    ("action", "copies", "seconds"), [("delay 500ms", 7, 0.5), ("hang", "some", 1), ("refuse", "some", 0)]
+)
 def test_a_connection_that_is_already_open_gets_the_fault(cluster, page, action, copies, seconds):
     """The catalog's timeout is 1 s. A closed connection would fail at once."""
     with cluster.break_calls(f"catalog -> stock:7000 {action}"):

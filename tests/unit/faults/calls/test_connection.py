@@ -27,7 +27,9 @@ class Proxied:
         self.address = self.server.sockets[0].getsockname()
 
     async def _serve(self, *client):
-        await Connection(self.caller, self._destination, client).run(lambda: asyncio.open_connection(*self._destination))
+        await Connection(self.caller, self._destination, client).run(
+            lambda: asyncio.open_connection(*self._destination)
+        )
 
     def inject(self, action, **values):
         self.caller.faults = [Fault(action, action, [self._destination], **values)]

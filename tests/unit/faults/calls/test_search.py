@@ -193,14 +193,20 @@ def test_a_replay_runs_only_its_faults_and_finds_the_same_problem():
 
 @pytest.mark.parametrize(
     "line",
-    ["a -> b hang", "deployment/a.shop -> service/b:80 delay 1.5s", "a -> [fd00::1]:443 refuse", "a -> b status NOT_FOUND"],
+    [
+        "a -> b hang",
+        "deployment/a.shop -> service/b:80 delay 1.5s",
+        "a -> [fd00::1]:443 refuse",
+        "a -> b status NOT_FOUND",
+    ],
 )
 def test_a_fault_is_printed_as_it_is_written(line):
     assert str(CallFault.parse(line)) == line
 
 
 @pytest.mark.parametrize(
-    "line", ["a b hang", "a -> b", "a -> b delay", "a -> b delay 2", "a -> b status 200", "a -> b hang 2s", "a -> -j hang", 7]
+    "line",
+    ["a b hang", "a -> b", "a -> b delay", "a -> b delay 2", "a -> b status 200", "a -> b hang 2s", "a -> -j hang", 7],
 )
 def test_a_wrong_fault_is_rejected(line):
     with pytest.raises(UsageError):
