@@ -16,8 +16,7 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.tenancy.template import establish
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.systems.polaris import SYSTEM, WEBHOOK
-from pytest_k8sha.systems.polaris.exempting_annotations import EXEMPT
+from pytest_k8sha.systems.polaris import EXEMPT, SYSTEM, WEBHOOK
 from tests.integration.tenant_operators import Rig, control_plane, loopback_only, polaris_running
 from tests.third_party import program
 

@@ -1,13 +1,12 @@
-"""The kinds of Calico that can override NetworkPolicies."""
+"""The kinds of Calico that can override NetworkPolicies, and Typha, which passes every change on to its agents."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import NetworkAddon, PolicyEffect
+from pytest_k8sha.extension import NetworkAddon, NetworkComponent, PolicyEffect
 from pytest_k8sha.systems.calico import policy_evaluation
-from pytest_k8sha.systems.calico.network_components import TYPHA
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Kind
@@ -15,6 +14,19 @@ if TYPE_CHECKING:
 GROUPS = policy_evaluation.GROUPS
 """The CRDs and Calico's own API server serve the same objects. Without the CRDs, Calico stores its policies in etcd,
 and only its API server has them."""
+
+TYPHA = tuple(
+    NetworkComponent(
+        name="Typha",
+        api_group=group,
+        labels={"k8s-app": "calico-typha"},
+        container="calico-typha",
+        scale_remedy="run three replicas of calico-typha, and fewer than the cluster has nodes; the Tigera operator "
+        "does so once the cluster has enough nodes",
+        loss_remedy="check that every node reaches port 5473 of every replica, and read the log of calico-node",
+    )
+    for group in GROUPS
+)
 
 
 def _is_staged(kind: Kind) -> bool:

@@ -2,6 +2,8 @@
 
 from pytest_k8sha.extension import AddOn, Lazy, System
 
+PRIORITIES = "cluster-autoscaler-priority-expander"
+
 SYSTEM = System(
     "Cluster Autoscaler",
     __name__,

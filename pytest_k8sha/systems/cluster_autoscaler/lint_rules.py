@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, Rule, labels_of, lint_rule, name_of, selects, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
-from pytest_k8sha.systems.cluster_autoscaler.node_groups import PRIORITIES
+from pytest_k8sha.systems.cluster_autoscaler import PRIORITIES
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope

@@ -2,21 +2,46 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from functools import cached_property
+from typing import Any
 
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of
 from pytest_k8sha.rules.workloads import node_affinity, node_roles
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.rules.workloads.taints import admits
-from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
-    SAFE_TO_EVICT,
-    STATUS,
-    TO_BE_DELETED,
-    NodeGroup,
-    node_groups,
-)
+
+STATUS = "cluster-autoscaler-status"
+TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
+SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
+
+_SIZES = re.compile(r"cloudProviderTarget[=:] ?(\d+)\W+minSize[=:] ?\d+\W+maxSize[=:] ?(\d+)")
+"""Matches both formats of the status: text up to version 1.29, and YAML since."""
+
+
+@dataclass(frozen=True)
+class NodeGroup:
+    """The status does not say which labels and taints the nodes of a group have."""
+
+    size: int
+    max_size: int
+
+    @property
+    def can_grow(self) -> bool:
+        return self.size < self.max_size
+
+
+def node_groups(config_maps: Iterable[Mapping[str, Any]]) -> list[NodeGroup]:
+    """Returns the node groups from the status ConfigMap; empty if no Cluster Autoscaler reports its status."""
+    return [
+        NodeGroup(int(size), int(max_size))
+        for config_map in config_maps
+        if config_map["metadata"]["name"] == STATUS
+        for size, max_size in _SIZES.findall((config_map.get("data") or {}).get("status") or "")
+    ]
 
 
 class ClusterAutoscaler(NodeAutoscaler):

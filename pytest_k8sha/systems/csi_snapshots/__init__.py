@@ -1,14 +1,26 @@
 """Support for CSI volume snapshots."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, StorageSystem, System
+from typing import Any
+
+from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, StorageSystem, System
+
+
+def _ready_to_use(status: dict[str, Any]) -> tuple[bool, str]:
+    return bool(status.get("readyToUse")), f"readyToUse is {'true' if status.get('readyToUse') else 'not true'}"
+
+
+_READINESS_RULES = [
+    ReadinessRule("snapshot.storage.k8s.io", ["VolumeSnapshot", "VolumeSnapshotContent"], _ready_to_use),
+    ReadinessRule("snapshot.storage.k8s.io", ["VolumeSnapshotClass"]),
+]
 
 SYSTEM = System(
     "CSI volume snapshots",
     __name__,
     reads=[ReadRule("snapshot.storage.k8s.io", ["*"], ["restore"])],
     provides=[
-        AddOn(readiness_rules=Lazy.part(".readiness_rules:READINESS_RULES")),
-        StorageSystem(claim_sources=Lazy.part(".claim_sources:CLAIM_SOURCES")),
+        AddOn(readiness_rules=_READINESS_RULES),
+        StorageSystem(claim_sources=Lazy.part(".snapshots:CLAIM_SOURCES")),
         Lazy("Check", ".checks:CHECKS"),
     ],
 )

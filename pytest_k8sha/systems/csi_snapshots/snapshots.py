@@ -11,6 +11,7 @@ from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan, aged
 from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, annotations_of, check, is_being_deleted, redact_text
 from pytest_k8sha.faults.probes.control_plane import server_time
 from pytest_k8sha.suites.restore.controls import BACKUP
+from pytest_k8sha.suites.restore.volumes import ClaimSource
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object
@@ -125,3 +126,12 @@ def creation_time(snapshot: Object) -> float:
     """Returns when the snapshot was taken according to the driver, or else when the object was created."""
     created = (snapshot.get("status") or {}).get("creationTime") or snapshot["metadata"]["creationTimestamp"]
     return seconds_of(created)
+
+
+def _backup_time(cluster: Cluster, name: str, namespace: str) -> float | None:
+    """Returns when the VolumeSnapshot was taken that a claim was restored from."""
+    snapshot = cluster.resource(API, "VolumeSnapshot").find(name, namespace)
+    return creation_time(snapshot) if snapshot else None
+
+
+CLAIM_SOURCES = [ClaimSource("VolumeSnapshot", _backup_time)]

@@ -1,6 +1,19 @@
 """Support for Gatekeeper."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadRule, System
+import re
+
+from pytest_k8sha.extension import AddOn, GracefulShutdown, Lazy, LintSupport, PassiveResources, ReadRule, System
+
+GATEKEEPER_DELAY, GATEKEEPER_DELAY_SINCE = 10, 23
+"""The default of ``--shutdown-delay`` in seconds (main.go), and the minor version whose source was read for it."""
+
+
+def _default_delay(image: str) -> float:
+    version = re.search(r"/gatekeeper:v3\.(\d+)", image)
+    return GATEKEEPER_DELAY if version and int(version[1]) >= GATEKEEPER_DELAY_SINCE else 0
+
+
+_SHUTDOWN = GracefulShutdown("Gatekeeper", delay_flag="shutdown-delay", default_delay=_default_delay)
 
 SYSTEM = System(
     "Gatekeeper",
@@ -8,10 +21,7 @@ SYSTEM = System(
     reads=[ReadRule("constraints.gatekeeper.sh", ["*"], ["tenancy"])],
     namespaces=["gatekeeper-system"],
     provides=[
-        AddOn(
-            enforcement_settings=["enforcementAction deny"],
-            graceful_shutdowns=Lazy.part(".graceful_shutdowns:GRACEFUL_SHUTDOWNS"),
-        ),
+        AddOn(enforcement_settings=["enforcementAction deny"], graceful_shutdowns=[_SHUTDOWN]),
         Lazy("AdmissionEngine", ".admission_engines:ADMISSION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         LintSupport(passive_resources=[PassiveResources(api_groups=("gatekeeper.sh",))]),

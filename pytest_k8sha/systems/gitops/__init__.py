@@ -1,6 +1,14 @@
 """Support for Argo CD and Flux."""
 
-from pytest_k8sha.extension import AddOn, DriftRule, Lazy, LintSupport, System
+from typing import Any
+
+from pytest_k8sha.extension import AddOn, DriftRule, Lazy, LintSupport, ReadinessRule, System
+
+
+def _is_synced_and_healthy(status: dict[str, Any]) -> tuple[bool, str]:
+    sync, health = ((status.get(part) or {}).get("status", "Unknown") for part in ("sync", "health"))
+    return (sync, health) == ("Synced", "Healthy"), f"its sync status is {sync}, its health {health}"
+
 
 SYSTEM = System(
     "Argo CD and Flux",
@@ -21,7 +29,10 @@ SYSTEM = System(
                     annotations=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/installation-id"),
                 )
             ],
-            readiness_rules=Lazy.part(".readiness_rules:READINESS_RULES"),
+            readiness_rules=[
+                ReadinessRule("argoproj.io", ["Application"], _is_synced_and_healthy),
+                ReadinessRule("argoproj.io", ["AppProject", "WorkflowTemplate"]),
+            ],
         ),
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
         LintSupport(release_kinds=Lazy.part(".releases:RELEASE_KINDS")),

@@ -1,4 +1,5 @@
-"""Renders a Helm chart with the Kubernetes version and the APIs of a cluster, as `helm install` would."""
+"""Renders a Helm chart with the Kubernetes version and the APIs of a cluster, as `helm install` would, so that
+``apply`` can take charts. Also recognizes the objects of a release."""
 
 from __future__ import annotations
 
@@ -13,6 +14,7 @@ from pytest_k8sha.clusters.verbs import programs
 from pytest_k8sha.clusters.verbs.sources import CHART
 from pytest_k8sha.core import commands, yaml_io
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
+from pytest_k8sha.extension import DeploymentTool, PackageFormat, annotations_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Requests
@@ -95,3 +97,20 @@ def _release_name(path: Path) -> str:
 def _is_installed(manifest: Manifest) -> bool:
     hooks = (manifest["metadata"].get("annotations") or {}).get("helm.sh/hook", "")
     return not hooks or bool(INSTALLED & {hook.strip() for hook in hooks.split(",")})
+
+
+def _release(obj: Mapping[str, Any]) -> str:
+    """The label ``app.kubernetes.io/managed-by`` is not enough: the output of ``helm template`` has it too."""
+    name, namespace = (annotations_of(obj).get(f"meta.helm.sh/release-{key}") for key in ("name", "namespace"))
+    return f"Helm release {namespace}/{name}" if name and namespace else ""
+
+
+DEPLOYMENT_TOOLS = [
+    DeploymentTool(
+        _release,
+        keeps=lambda obj: annotations_of(obj).get("helm.sh/resource-policy") == "keep",
+        is_hook=lambda obj: "helm.sh/hook" in annotations_of(obj),
+        package_format=PackageFormat(is_chart, render),
+        patch_field=lambda _: "the kustomization.yaml of a post-renderer, if the chart has no values for these fields",
+    )
+]

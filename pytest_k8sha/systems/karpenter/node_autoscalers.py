@@ -2,24 +2,156 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from fractions import Fraction
 from functools import cached_property
+from typing import Any
 
-from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of, labels_of
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.extension import (
+    Finding,
+    NodeAutoscaler,
+    Object,
+    annotations_of,
+    condition,
+    is_being_deleted,
+    labels_of,
+)
+from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
-from pytest_k8sha.systems.karpenter.node_pools import (
-    DISRUPTED,
-    DO_NOT_DISRUPT,
-    GROUP,
-    NODE_POOL,
-    UNREGISTERED,
-    NodePool,
-    is_initializing,
+from pytest_k8sha.rules.workloads.taints import admits
+
+GROUP = "karpenter.sh"
+NODE_POOL = "karpenter.sh/nodepool"
+INITIALIZED = "karpenter.sh/initialized"
+DISRUPTED = "karpenter.sh/disrupted"
+UNREGISTERED = "karpenter.sh/unregistered"
+DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
+
+PROVIDED_LABELS = (
+    "kubernetes.io/arch",
+    "kubernetes.io/os",
+    "node.kubernetes.io/instance-type",
+    "topology.",
+    "karpenter.",
+    "eks.amazonaws.com/instance-",
+    "eks.amazonaws.com/compute-type",
 )
+"""Prefixes of the labels that a node gets from its instance type and zone, even if its NodePool does not list them."""
 
 USUAL_ZONES = 3
 """A cluster with nodes in this many zones is assumed to use all zones that its NodePools can use."""
+
+_ANY = "\0"
+"""Stands for a value that no requirement lists."""
+
+
+@dataclass(frozen=True)
+class NodePool:
+    """A NodePool of ``karpenter.sh/v1``."""
+
+    obj: Mapping[str, Any]
+
+    def __str__(self) -> str:
+        return f"NodePool {self.obj['metadata']['name']}"
+
+    @property
+    def node_spec(self) -> Mapping[str, Any]:
+        return self._template.get("spec") or {}
+
+    def is_tolerated_by(self, pod: Mapping[str, Any]) -> bool:
+        return admits({"spec": self.node_spec}, pod.get("tolerations") or [])
+
+    def refusal(self, pod: Mapping[str, Any]) -> str:
+        """Returns why the pool cannot add a node for a pod spec, or an empty string if it can."""
+        if self._spec.get("replicas") is not None:
+            return "has a fixed number of nodes"
+        if is_being_deleted(self.obj) or condition(self.obj, "Ready").get("status") == "False":
+            return "is not ready"
+        if not self.is_tolerated_by(pod):
+            return "has a taint that the pods do not tolerate"
+        if not any(map(self._satisfies, node_affinity.terms(pod))):
+            return "does not match the pods' node selector or node affinity"
+        used = (self.obj.get("status") or {}).get("resources") or {}
+        for name, limit in (self._spec.get("limits") or {}).items():
+            left, requested = parse(str(limit)) - parse(str(used.get(name, 0))), _requested(pod, name)
+            if left < requested or (left <= 0 and name in {"cpu", "memory", "nodes"}):
+                return f"has reached its limit of {limit} {name}"
+        return ""
+
+    def values(self, pod: Mapping[str, Any], key: str, existing: Iterable[str]) -> set[str]:
+        """Returns the values of a label that a new node for the pod can have, out of ``existing`` and the listed
+        values."""
+        listed = {value for r in self._requirements(key) if r["operator"] == "In" for value in r.get("values") or ()}
+        return {
+            value
+            for value in {*existing, *listed}
+            for term in node_affinity.terms(pod)
+            if self._satisfies([*term, {"key": key, "operator": "In", "values": [value]}])
+        }
+
+    def has_unlisted_values(self, pod: Mapping[str, Any], key: str) -> bool:
+        """Whether only the cloud provider limits the values of a label, as with zones that the pool does not list."""
+        return _ANY in self.values(pod, key, [_ANY])
+
+    @property
+    def blocks_disruption(self) -> bool:
+        """Whether a disruption budget without a schedule keeps Karpenter from replacing drifted nodes."""
+        return any(
+            str(budget.get("nodes")) in {"0", "0%"}
+            and not budget.get("schedule")
+            and "Drifted" in (budget.get("reasons") or ["Drifted"])
+            for budget in (self._spec.get("disruption") or {}).get("budgets") or []
+        )
+
+    def _satisfies(self, term: list[Mapping[str, Any]]) -> bool:
+        """Whether one node can meet the pool's requirements and those of the term."""
+        for key in {requirement["key"] for requirement in term}:
+            of_pool = self._requirements(key)
+            requirements = [*of_pool, *(requirement for requirement in term if requirement["key"] == key)]
+            candidates: list[dict[str, str]] = [{}]
+            if key in {"kubernetes.io/hostname", node_affinity.NODE_NAME}:
+                candidates = [{key: _ANY}]
+            elif of_pool or key.startswith(PROVIDED_LABELS):
+                values = {str(value) for requirement in requirements for value in requirement.get("values") or ()}
+                values |= {str(int(value) + step) for value in values if value.isdecimal() for step in (-1, 1)}
+                candidates = [{key: value} for value in (_ANY, *values)] + candidates
+            if not any(all(_holds(requirement, labels) for requirement in requirements) for labels in candidates):
+                return False
+        return True
+
+    def _requirements(self, key: str) -> list[Mapping[str, Any]]:
+        labels = {**labels_of(self._template), NODE_POOL: self.obj["metadata"]["name"]}
+        listed = [r for r in self.node_spec.get("requirements") or [] if r.get("key") == key]
+        return [*listed, {"key": key, "operator": "In", "values": [labels[key]]}] if key in labels else listed
+
+    @property
+    def _spec(self) -> Mapping[str, Any]:
+        return self.obj.get("spec") or {}
+
+    @property
+    def _template(self) -> Mapping[str, Any]:
+        return self._spec.get("template") or {}
+
+
+def is_initializing(node: Mapping[str, Any]) -> bool:
+    """Whether Karpenter created the node and has not yet seen it ready."""
+    labels = labels_of(node)
+    return NODE_POOL in labels and INITIALIZED not in labels
+
+
+def _holds(requirement: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
+    """Evaluates a requirement, including Karpenter's additional operators Gte and Lte."""
+    operator = str(requirement.get("operator"))
+    operators = [operator[:2], "In"] if operator in {"Gte", "Lte"} else [operator]
+    return any(node_affinity.holds({**requirement, "operator": name}, labels) for name in operators)
+
+
+def _requested(pod: Mapping[str, Any], resource: str) -> Fraction:
+    requests = [(container.get("resources") or {}).get("requests") or {} for container in pod.get("containers") or []]
+    return sum((parse(str(request.get(resource, 0))) for request in requests), Fraction())
 
 
 class Karpenter(NodeAutoscaler):

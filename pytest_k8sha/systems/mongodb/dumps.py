@@ -1,4 +1,4 @@
-"""Restores what mongodump writes: a directory, a tar archive of one, or an archive, with or without gzip."""
+"""The MongoDB engine. It restores what mongodump writes: a directory, its tar, or an archive, with or without gzip."""
 
 from __future__ import annotations
 
@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table, read_script
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
+from pytest_k8sha.extension import Engine
 from pytest_k8sha.systems.mongodb import digests
 from pytest_k8sha.systems.mongodb.session import MongoSession
+from pytest_k8sha.systems.mongodb.transports import PORT
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
@@ -21,16 +23,10 @@ root=${first%/*/*}
 """
 """A dump has a directory for each database, and a tar archive may have more directories above those."""
 
-_INSPECT = read_script(__file__, "dump_inspect.sh", FIND_ROOT=_FIND_ROOT)
-
-_START = read_script(__file__, "dump_start.sh")
-
-_LOAD = read_script(__file__, "dump_load.sh", FIND_ROOT=_FIND_ROOT)
-
 SCRIPTS = DumpScripts(
-    inspect=_INSPECT,
-    start=_START,
-    load=_LOAD,
+    inspect=read_script(__file__, "dump_inspect.sh", FIND_ROOT=_FIND_ROOT),
+    start=read_script(__file__, "dump_start.sh"),
+    load=read_script(__file__, "dump_load.sh", FIND_ROOT=_FIND_ROOT),
     error=r"\t(Failed|continuing through error):(?:.*?(unexpected EOF|invalid bson|corruption found|E11000))?",
     directory=r"(.*)/[^/]+/(?!oplog\.bson)[^/]+\.(?:bson|metadata\.json)(?:\.gz)?",
 )
@@ -54,3 +50,16 @@ class MongoDatabase(RestorableDatabase):
             if scratch:
                 return {name: collection.table for name, collection in collections.items()}
             return digests.dated(session, collections, plan.takes)
+
+
+DATABASE_ENGINES = [
+    Engine(
+        "MongoDB",
+        programs=frozenset({"mongod"}),
+        keywords="mongo",
+        images=r"mongo|mongodb(-sharded|-community-server|-enterprise-server)?|percona-server-mongodb",
+        port=PORT,
+        connect=MongoSession,
+        database_class=MongoDatabase,
+    )
+]

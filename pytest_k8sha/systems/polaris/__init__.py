@@ -1,19 +1,22 @@
 """Support for the admission webhook of Polaris."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, ExemptingAnnotation, Lazy, ReadRule, System
 
 WEBHOOK = "polaris.fairwinds.com"
+EXEMPT = ExemptingAnnotation(
+    WEBHOOK,
+    "polaris.fairwinds.com/exempt",
+    "true",
+    "first list the workloads that have such annotations under exemptions in Polaris's configuration, with their "
+    "namespace; then start the webhook with --disallow-annotation-exemptions",
+)
 
 SYSTEM = System(
     "Polaris",
     __name__,
     reads=[ReadRule("apps", ["deployments"], ["tenancy"])],
     provides=[
-        AddOn(
-            namespaces=["polaris"],
-            enforcement_settings=["severity danger"],
-            exempting_annotations=Lazy.part(".exempting_annotations:EXEMPTING_ANNOTATIONS"),
-        ),
+        AddOn(namespaces=["polaris"], enforcement_settings=["severity danger"], exempting_annotations=[EXEMPT]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],

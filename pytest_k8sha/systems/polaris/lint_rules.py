@@ -12,8 +12,7 @@ import yaml
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS, AdmissionRule
-from pytest_k8sha.systems.polaris import WEBHOOK
-from pytest_k8sha.systems.polaris.exempting_annotations import EXEMPT
+from pytest_k8sha.systems.polaris import EXEMPT, WEBHOOK
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Container, Finding, Object, Scope

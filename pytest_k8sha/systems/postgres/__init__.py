@@ -7,7 +7,7 @@ SYSTEM = System(
     __name__,
     provides=[
         DatabaseSystem(
-            operators=Lazy.part(".database_operators:DATABASE_OPERATORS"),
+            operators=Lazy.part(".database:DATABASE_OPERATORS"),
             engines=Lazy.part(".database:ENGINE"),
             remedies=Lazy.part(".failover_remedies:FAILOVER_REMEDIES"),
         ),

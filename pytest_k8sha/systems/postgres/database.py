@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.engine import Login
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, PodDatabase, group_of
-from pytest_k8sha.extension import Engine, labels_of
+from pytest_k8sha.extension import DatabaseOperator, Engine, labels_of
 from pytest_k8sha.faults.probes.stores import SqlStore
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.systems.postgres.psql import TIMEOUT, Psql
@@ -236,3 +236,6 @@ class PostgresPlug:
 
     def find(self, cluster: Cluster, namespaces: Collection[str] = ()) -> list[Postgres]:
         return PostgresOperator().discover(cluster, namespaces)
+
+
+DATABASE_OPERATORS: list[DatabaseOperator] = [PostgresOperator()]

@@ -6,7 +6,7 @@ SYSTEM = System(
     "Redis",
     __name__,
     provides=[
-        DatabaseSystem(engines=Lazy.part(".database_engines:DATABASE_ENGINES")),
+        DatabaseSystem(engines=Lazy.part(".database:DATABASE_ENGINES")),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],
 )

@@ -1,4 +1,5 @@
-"""What a Redis or Valkey database adds to `PodDatabase`: Sentinel's timeout, clients that wait, caches and dumps."""
+"""Redis and Valkey, which have the same protocol. To `PodDatabase` they add Sentinel's timeout, clients that wait,
+caches and dumps."""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
-from pytest_k8sha.extension import K8shaError, Server, SqlRefused
+from pytest_k8sha.extension import Engine, K8shaError, Object, Server, SqlRefused, Status
 from pytest_k8sha.systems.redis import dumps
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
@@ -128,3 +129,28 @@ def _monitored(masters: list[str], run_id: str) -> dict[str, str]:
             primaries.append({})
         primaries[-1][name] = value
     return next((primary for primary in primaries if primary.get("runid") == run_id), {})
+
+
+def _is_silent_sentinel(container: Object, status: Status | None) -> bool:
+    """Whether a container that does not respond starts a Sentinel and no other server."""
+    command = " ".join([*(container.get("command") or []), *(container.get("args") or [])]).replace(" -c ", "\n")
+    starts = re.findall(r"(?m)(?:^|exec |;|&&) *(?:\S*/)?(?:redis|valkey)-(sentinel|server)(?!\S)(.*)", command)
+    sentinels = [program == "sentinel" or "--sentinel" in arguments for program, arguments in starts]
+    return status is None and all(sentinels or [bool(re.search("-sentinel([:@]|$)", container.get("image", "")))])
+
+
+DATABASE_ENGINES = [
+    Engine(
+        name=name.title(),
+        programs=frozenset({f"{name}-server", f"{name}-sentinel"}),
+        keywords="redis|valkey|sentinel",
+        images=f"{name}(-cluster|-sentinel|-stack|-stack-server|-bundle)?",
+        port=6379,
+        connect=RedisSession,
+        managers=r"(redis|valkey)-sentinel|--sentinel|sentinel[ .](monitor|conf)",
+        database_class=RedisDatabase,
+        clients_can_wait=True,
+        is_voter=_is_silent_sentinel,
+    )
+    for name in ("redis", "valkey")
+]

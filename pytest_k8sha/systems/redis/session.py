@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from functools import cached_property
+from binascii import crc_hqx
+from dataclasses import dataclass
+from functools import cache, cached_property
+from itertools import count
 
 from pytest_k8sha.extension import Inconclusive, K8shaError, Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.systems.redis.client import Client
-from pytest_k8sha.systems.redis.slots import Shard
 
+SLOTS = 16384
 WAIT_MILLISECONDS = 1000
 
 SENTINEL_CHANNEL = "__sentinel__:hello"
@@ -30,6 +33,40 @@ _MORE_REPLICAS_REMEDY = (
     "let the application wait for at least half of the replicas, since one without the write may be promoted; WAIT "
     "cannot rule that out, so otherwise accept a loss with `rpo` under `databases` in the restore plan"
 )
+
+
+@dataclass(frozen=True)
+class Shard:
+    """The shard of a Cluster node."""
+
+    slots: str
+    """The first range of its slots, such as ``0-5460``, or empty if it has none. A failover keeps it."""
+    nodes: frozenset[str]
+    """The IDs of all nodes of the cluster."""
+    cluster_has_slots: bool
+
+    @classmethod
+    def parse(cls, lines: list[str]) -> Shard:
+        """Returns the shard of the node that gave this reply to CLUSTER NODES."""
+        nodes = {columns[0]: columns for columns in map(str.split, lines)}
+        # An entry in brackets is a slot that is being moved.
+        slots = {name: [entry for entry in columns[8:] if entry[0] != "["] for name, columns in nodes.items()}
+        myself = next(columns for columns in nodes.values() if "myself" in columns[2].split(","))
+        ranges = slots.get(myself[0] if myself[3] == "-" else myself[3], [])
+        return cls(min(ranges, key=_first_slot, default=""), frozenset(nodes), any(slots.values()))
+
+    def key(self, name: str) -> str:
+        """Returns a key that starts with ``name`` and belongs to this shard."""
+        return f"{name}{{{_hash_tag(_first_slot(self.slots))}}}" if self.slots else name
+
+
+def _first_slot(slots: str) -> int:
+    return int(slots.partition("-")[0])
+
+
+@cache
+def _hash_tag(slot: int) -> int:
+    return next(number for number in count() if crc_hqx(b"%d" % number, 0) % SLOTS == slot)
 
 
 class RedisSession(Client):

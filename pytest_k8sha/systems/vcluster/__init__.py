@@ -7,7 +7,7 @@ SYSTEM = System(
     __name__,
     provides=[
         Lazy("Check", ".checks:CHECKS"),
-        LintSupport(config_formats=Lazy.part(".config_formats:CONFIG_FORMATS")),
+        LintSupport(config_formats=Lazy.part(".values:CONFIG_FORMATS")),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
     ],

@@ -11,13 +11,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.extension import FieldPath, Rule
+from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Rule, Scope, formats_in, lint_rule
 from pytest_k8sha.rules.lint.engine.structure import describe_type
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.extension import Finding
 
 INVALID = Rule(
     "LNT-090",
@@ -222,3 +221,15 @@ def host_access(root: Node) -> Iterator[Finding]:
             remedy = f"unless the administrator is trusted, set {node.field}: false once no workload depends on it"
             code = f"host-access:{paths.split()[0].removesuffix('.enabled').rpartition('.')[2]}"
             yield NOT_CONFINED.failed(code, _at(node), f"the guest's administrator can {ability}", remedy)
+
+
+_VALUES = ConfigFormat(are_in, invalid=INVALID, name="the values of vcluster")
+
+
+@lint_rule(INVALID, NOT_CONFINED, files=_VALUES)
+def _file_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
+    if at.node and recognizes(at.node):
+        yield from mistakes(at.node)
+
+
+CONFIG_FORMATS = formats_in(__name__)

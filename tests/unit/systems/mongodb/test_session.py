@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.databases import discovery
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.mongodb import replica_set, session
-from pytest_k8sha.systems.mongodb.database_engines import DATABASE_ENGINES
+from pytest_k8sha.systems.mongodb.dumps import DATABASE_ENGINES
 
 HELLO = {"ok": 1, "setName": "rs0", "me": "0", "hosts": ["0", "1"], "ismaster": True, "maxWireVersion": 25}
 MAJORITY, ONE = ({"defaultWriteConcern": {"w": w}} for w in ("majority", 1.0))

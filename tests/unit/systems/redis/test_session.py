@@ -14,10 +14,8 @@ from pytest_k8sha.disaster_recovery.databases.engine import Login, Server, Statu
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.faults.probes.writes import Record
 from pytest_k8sha.systems.redis.client import LOGIN, parse_reply, password_sources
-from pytest_k8sha.systems.redis.database import RedisDatabase, down_after
-from pytest_k8sha.systems.redis.database_engines import DATABASE_ENGINES
-from pytest_k8sha.systems.redis.session import RedisSession
-from pytest_k8sha.systems.redis.slots import Shard
+from pytest_k8sha.systems.redis.database import DATABASE_ENGINES, RedisDatabase, down_after
+from pytest_k8sha.systems.redis.session import RedisSession, Shard
 
 PRIMARY = "role:master\nmaster_replid:r1\nslave0:ip=10.0.0.2,state=online\nslave1:ip=10.0.0.3,state=wait_bgsave"
 REPLICA = "role:slave\nmaster_replid:r1\nmaster_host:carts-0\nmaster_port:6379\n"
