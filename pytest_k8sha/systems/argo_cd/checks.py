@@ -51,9 +51,6 @@ def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
         raise Skipped("its template was not checked, because templatePatch or a generator overrides it")
 
 
-_STATUS_RULES = {(GROUP, "ApplicationSet"): _applications}
-
-
 @_check(
     "FLT-ACD-001",
     "Every ApplicationSet can generate its Applications as it is written",
@@ -77,7 +74,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("argo-cd-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
-    judge_objects(judge, cluster, _STATUS_RULES, "ApplicationSet")
+    judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _applications}, "ApplicationSet")
 
 
 CHECKS = [check_settings, check_status]

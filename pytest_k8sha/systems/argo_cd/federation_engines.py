@@ -44,9 +44,8 @@ class ArgoCD(GitEngine):
             "generators": [{"list": {"elements": elements}}],
             "template": {"metadata": {"name": self.namespace + "-{{.number}}"}, "spec": application},
         }
-        return [
-            hub_object("argoproj.io/v1alpha1", "ApplicationSet", self.namespace, source.namespace or "argocd", spec)
-        ]
+        namespace = source.namespace or "argocd"
+        return [hub_object("argoproj.io/v1alpha1", "ApplicationSet", self.namespace, namespace, spec)]
 
 
 FEDERATION_ENGINES = [ArgoCD]

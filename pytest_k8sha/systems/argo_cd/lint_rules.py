@@ -51,9 +51,8 @@ def application_set(obj: Object, _: Scope) -> Iterator[Finding]:
         remedy = "put a parameter that differs for each element into the name"
         yield NOT_PLACED.failed("same-name", at / "template" / "metadata" / "name", message, remedy)
     for path in _PLACED_BY:
-        yield from _parameters(
-            spec, str(value_at(spec, f"template.{path}") or ""), FieldPath(obj, ("spec", "template", *path.split(".")))
-        )
+        text = str(value_at(spec, f"template.{path}") or "")
+        yield from _parameters(spec, text, FieldPath(obj, ("spec", "template", *path.split("."))))
 
 
 def _provided(generator: Object) -> frozenset[str] | None:
@@ -69,6 +68,7 @@ def _provided(generator: Object) -> frozenset[str] | None:
 def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
     is_go = bool(spec.get("goTemplate"))
     provided = [names for generator in spec.get("generators") or [] if (names := _provided(generator))]
+    has_condition = re.search(r"\{\{-? *(?:if|with|range)\b", text)
     for match in _PARAMETER.finditer(text):
         dot, name = match.groups()
         if dot and not is_go:
@@ -78,12 +78,9 @@ def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
         elif is_go and not dot and any(name in names for names in provided):
             message = f"with goTemplate, {match[0]} calls a function instead of reading the parameter"
             yield NOT_PLACED.failed("template-syntax", at, message, f"write a dot before {name}")
-        elif is_go == bool(dot) and (lacking := [names for names in provided if name not in names]):
-            has_condition = re.search(r"\{\{-? *(?:if|with|range)\b", text)
-            if not has_condition:
-                message = f"a generator has no parameter {name}"
-                remedy = f"use one of {', '.join(sorted(lacking[0]))}"
-                yield NOT_PLACED.failed(f"unknown-parameter:{name}", at, message, remedy)
+        elif is_go == bool(dot) and not has_condition and (lacking := [p for p in provided if name not in p]):
+            message, remedy = f"a generator has no parameter {name}", f"use one of {', '.join(sorted(lacking[0]))}"
+            yield NOT_PLACED.failed(f"unknown-parameter:{name}", at, message, remedy)
 
 
 @lint_rule(NOT_PLACED, kinds=[(GROUP, "Application")])

@@ -14,9 +14,8 @@ def _is_healthy(status: Object) -> tuple[bool, str] | None:
     """Uses the phase, because the old pods keep a Rollout Available during an update."""
     if "phase" not in status:
         return None
-    return status[
-        "phase"
-    ] == "Healthy", f"its phase is {status['phase']} {redact_text(status.get('message', ''))}".strip()
+    description = f"its phase is {status['phase']} {redact_text(status.get('message', ''))}"
+    return status["phase"] == "Healthy", description.strip()
 
 
 READINESS_RULES = [

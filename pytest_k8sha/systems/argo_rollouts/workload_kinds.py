@@ -46,8 +46,7 @@ def idle_services(workload: Workload) -> set[str]:
 def update_parameters(workload: Workload) -> tuple[str, Object]:
     """The path of a Rollout's maxUnavailable and maxSurge, and their effective values. A blue-green update, and a
     canary behind a traffic router, keep the old pods until the new ones are ready."""
-    blue_green = value_at(workload.obj, "spec.strategy.blueGreen")
-    if blue_green is not None:
+    if value_at(workload.obj, "spec.strategy.blueGreen") is not None:
         return "spec.strategy.blueGreen", {"maxUnavailable": 0}
     if value_at(workload.obj, "spec.strategy.canary.trafficRouting"):
         return "spec.strategy.canary", {"maxUnavailable": 0}
@@ -59,10 +58,8 @@ def _check_paused(workload: Workload) -> Finding:
     """A Rollout also pauses at the steps of its strategy, which is a finding only after `LONG_PAUSE`."""
     status = workload.obj.get("status") or {}
     pauses = [age(pause["startTime"]) for pause in status.get("pauseConditions") or []]
-    between = (
-        status.get("currentPodHash") != status.get("stableRS")
-        or (status.get("updatedReplicas") or 0) < workload.replicas
-    )
+    is_behind = (status.get("updatedReplicas") or 0) < workload.replicas
+    between = status.get("currentPodHash") != status.get("stableRS") or is_behind
     paused = between and (bool(workload.spec.get("paused")) or max(pauses, default=0) > LONG_PAUSE)
     if pauses and not paused:
         return Finding.skipped(workload, "it is waiting at a step of its strategy")
@@ -78,16 +75,13 @@ def _check_paused(workload: Workload) -> Finding:
     )
 
 
-OPERATOR = WorkloadOperator(
-    workload_kinds=(
-        WorkloadKind(
-            api_version=f"{GROUP}/v1alpha1",
-            kind=KIND,
-            revision_label=HASH,
-            add_workloads=with_rollouts,
-            update_parameters=update_parameters,
-            check_paused=_check_paused,
-            idle_services=idle_services,
-        ),
-    )
+_ROLLOUT = WorkloadKind(
+    api_version=f"{GROUP}/v1alpha1",
+    kind=KIND,
+    revision_label=HASH,
+    add_workloads=with_rollouts,
+    update_parameters=update_parameters,
+    check_paused=_check_paused,
+    idle_services=idle_services,
 )
+OPERATOR = WorkloadOperator(workload_kinds=(_ROLLOUT,))

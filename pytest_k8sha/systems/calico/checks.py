@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import (
@@ -28,16 +29,15 @@ if TYPE_CHECKING:
 
 REQUIRES = ["kind:ippools.crd.projectcalico.org"]
 
+_redundancy_check = partial(check, impact="observe", controls=REDUNDANCY, requires=REQUIRES)
 
-@check(
+
+@_redundancy_check(
     "AVL-CAL-001",
     "Calico's IP pools, BGP peers and Typha are configured so that pods get addresses and routes",
     severity="high",
-    impact="observe",
     why="The API server accepts pools and peers that Calico cannot use, and a relabelled node loses its peers.",
     remedy="Correct the object as the finding describes.",
-    controls=REDUNDANCY,
-    requires=REQUIRES,
     causes=[
         Cause(
             "calico-misconfigured",
@@ -49,9 +49,8 @@ REQUIRES = ["kind:ippools.crd.projectcalico.org"]
     reads=["deployments.apps"],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
-    scope = ClusterScope(
-        cluster, {*SETTINGS, "Installation", "Deployment", "Node", "Service"}, manifest_rules.CONFIG_MAP
-    )
+    kinds = {*SETTINGS, "Installation", "Deployment", "Node", "Service"}
+    scope = ClusterScope(cluster, kinds, manifest_rules.CONFIG_MAP)
     subjects = [(obj, rule) for kind, rule in SETTINGS.items() for obj in of_kind(scope, kind)]
     subjects += [(obj, pool_rules.installation_mistakes) for obj in scope.objects(OPERATOR_GROUP, "Installation")]
     require(subjects, f"{', '.join(SETTINGS)} or Installation")
@@ -68,9 +67,8 @@ def agent_status(pod: Object) -> Finding:
     name, ready = f"pod {pod['metadata']['namespace']}/{name_of(pod)}", is_ready(pod)
     observation = f"its agent, {name}, is {'ready' if ready else 'not ready'}"
     remedy = f"read the events of {name}: its readiness probe names the BGP peers that it does not reach"
-    return Finding.that(
-        ready, ObjectRef("Node", pod["spec"]["nodeName"]), observation, remedy=remedy, code="agent-not-ready"
-    )
+    node = ObjectRef("Node", pod["spec"]["nodeName"])
+    return Finding.that(ready, node, observation, remedy=remedy, code="agent-not-ready")
 
 
 def operator_status(status: Object) -> Finding:
@@ -99,15 +97,12 @@ def bgp_status(status: Object) -> Finding:
     return Finding.that(not down, status, observation, remedy=remedy, code="bgp-session-down")
 
 
-@check(
+@_redundancy_check(
     "AVL-CAL-002",
     "Calico's agents are ready, its operator is not degraded, and its BGP sessions are established",
     severity="high",
-    impact="observe",
     why="The pods on a node keep running without the agent, but its routes and policies are no longer updated.",
     remedy="Read the log of the component that the finding names.",
-    controls=REDUNDANCY,
-    requires=REQUIRES,
     causes=[Cause("calico-unhealthy", "broken", "Calico reports a problem for {object}")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:

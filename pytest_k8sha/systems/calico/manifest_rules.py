@@ -66,16 +66,12 @@ def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
         yield NO_EFFECT.failed("typha-unused", at, message, "set it to the name of Typha's Service")
     elif name not in typha_services and (typha_services or name in services):
         message = f"the agents look for Typha behind the Service {name}, which does not lead to its pods"
-        if name not in services:
-            remedy = f"set {SERVICE_KEY} to {typha_services[0]}"
+        if name in services:
+            yield NEVER_READY.failed("typha-not-found", at, message, "correct the selector of the Service")
         else:
-            remedy = "correct the selector of the Service"
-        severity = None if name in services else network_addons.certainty(scope)
-        yield NEVER_READY.failed("typha-not-found", at, message, remedy, severity)
-    elif name in typha_services and all(
-        entry.get("name") != TYPHA for entry in services[name]["spec"].get("ports") or ()
-    ):
+            remedy = f"set {SERVICE_KEY} to {typha_services[0]}"
+            yield NEVER_READY.failed("typha-not-found", at, message, remedy, network_addons.certainty(scope))
+    elif name in typha_services and all(p.get("name") != TYPHA for p in services[name]["spec"].get("ports") or ()):
+        at = FieldPath(services[name], ("spec", "ports"))
         message = f"the agents find Typha only through a port named {TYPHA}"
-        yield NEVER_READY.failed(
-            "typha-port-name", FieldPath(services[name], ("spec", "ports")), message, "rename the port"
-        )
+        yield NEVER_READY.failed("typha-port-name", at, message, "rename the port")

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.extension import NetworkAddon, NetworkComponent, PolicyEffect
 from pytest_k8sha.systems.calico import policy_evaluation
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Kind
 
 GROUPS = policy_evaluation.GROUPS
 """The CRDs and Calico's own API server serve the same objects. Without the CRDs, Calico stores its policies in etcd,
@@ -29,10 +26,6 @@ TYPHA = tuple(
 )
 
 
-def _is_staged(kind: Kind) -> bool:
-    return kind.group in GROUPS and kind.kind.startswith("Staged")
-
-
 def _is_native(obj: Mapping[str, Any]) -> bool:
     """Calico also lists Kubernetes NetworkPolicies, with a name prefix."""
     return not obj["metadata"]["name"].startswith(policy_evaluation.MIRRORED)
@@ -43,7 +36,7 @@ NETWORK_ADDONS = [
         GROUPS[0],
         dict.fromkeys(("NetworkPolicy", "GlobalNetworkPolicy"), PolicyEffect(directions=None, enforced=_is_native)),
         aggregated_group=GROUPS[1],
-        ignores=_is_staged,
+        ignores=lambda kind: kind.group in GROUPS and kind.kind.startswith("Staged"),
         enforcer=policy_evaluation.read,
         components=TYPHA,
     )

@@ -145,10 +145,9 @@ class Calico(NetworkPlugin):
                 steps.append(Step(any_of(policy.isolates for policy in members), "deny"))
             tiers.append((DEFAULT_TIER if name == "default" and not obj else (_order(obj), name), tuple(tier(steps))))
         ordered = (step for _, each in sorted(tiers, key=lambda entry: entry[0]) for step in each)
-        last = not_isolated(direction)
         passes = (step.when for ranked in policies for step in ranked.policy.steps if step.action == "pass")
         passed = Step(any_of(passes), "allow", f"{direction.lower()}: passed on by Calico, and no later tier decides")
-        return (*ordered, passed, last)
+        return (*ordered, passed, not_isolated(direction))
 
     def _compile(self, obj: Object, direction: Direction) -> CompiledPolicy:
         name, namespace, spec = policy_name(obj), obj["metadata"].get("namespace", ""), obj.get("spec") or {}
@@ -169,16 +168,13 @@ class Calico(NetworkPlugin):
                 return _opaque(name, all_of([selects, doubts[0]]))
             for rule in (*(spec.get("ingress") or ()), *(spec.get("egress") or ())):
                 _validate(rule)
-            steps = [
-                Step(
-                    all_of([selects, self._rule(rule, name, namespace)]),
-                    ACTIONS[rule["action"]],
-                    f"{field}: allowed by {name}, rule {number}",
-                    rule=_allow_rule(f"spec.{field}[{number}] of {name}", rule),
-                )
-                for number, rule in enumerate(spec.get(field) or ())
-                if rule["action"] != "Log"
-            ]
+            steps = []
+            for number, rule in enumerate(spec.get(field) or ()):
+                if rule["action"] != "Log":
+                    when, title = self._rule(rule, name, namespace), f"spec.{field}[{number}] of {name}"
+                    allow = AllowRule(title) if rule.get("source") else without_source(title, "source")
+                    why = f"{field}: allowed by {name}, rule {number}"
+                    steps.append(Step(all_of([selects, when]), ACTIONS[rule["action"]], why, rule=allow))
         except MALFORMED as error:
             return _opaque(name, all_of([selects, Unknown(f"{name}, which is not valid ({error})")]))
         return CompiledPolicy(name, selects, tuple(steps))
@@ -214,10 +210,8 @@ class Calico(NetworkPlugin):
 
     def _members(self, selector: Condition, end: End) -> Condition:
         """A selector of a rule matches pods, and the addresses of network sets."""
-        nets = [
-            net for labels, nets in self._sets if assign(selector, partial(_of_set, labels)) is True for net in nets
-        ]
-        return any_of([assign(selector, partial(_of_pod, end)), within(end, nets)])
+        sets = [nets for labels, nets in self._sets if assign(selector, partial(_of_set, labels)) is True]
+        return any_of([assign(selector, partial(_of_pod, end)), within(end, [net for nets in sets for net in nets])])
 
 
 def _validate(rule: Object) -> None:
@@ -234,10 +228,6 @@ def _validate(rule: Object) -> None:
 
 def _with_negation(field: str, negated: str) -> list[tuple[str, Callable[[Condition], Condition]]]:
     return [(field, lambda condition: condition), (negated, negate)]
-
-
-def _allow_rule(name: str, rule: Object) -> AllowRule:
-    return AllowRule(name) if rule.get("source") else without_source(name, "source")
 
 
 def _opaque(name: str, doubt: Condition) -> CompiledPolicy:

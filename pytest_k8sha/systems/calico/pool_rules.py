@@ -161,6 +161,5 @@ def felix_mistakes(felix: Object, scope: Scope) -> Iterator[Finding]:
             ports = {entry.get("port") for entry in spec[field]}
             if missing := [f"{port} ({name})" for port, name in FAILSAFE_PORTS.items() if port not in ports]:
                 message = f"it omits {' and '.join(missing)}, which a host policy can then block"
-                yield NO_ROUTES.failed(
-                    f"failsafe-missing:{field}", at / field, message, "add the ports in use", "warning"
-                )
+                remedy = "add the ports in use"
+                yield NO_ROUTES.failed(f"failsafe-missing:{field}", at / field, message, remedy, "warning")

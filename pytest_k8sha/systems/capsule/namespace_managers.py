@@ -24,11 +24,8 @@ NAMESPACE_WEBHOOK_PATH = "/namespaces/validating"
 def _owners(namespaces: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, Owner]]:
     for meta in namespaces:
         labels = meta.get("labels") or {}
-        tenants = [
-            reference["name"]
-            for reference in meta.get("ownerReferences") or []
-            if reference.get("kind") == "Tenant" and str(reference.get("apiVersion")).startswith(GROUP_PREFIX)
-        ]
+        references = (owner for owner in meta.get("ownerReferences") or [] if owner.get("kind") == "Tenant")
+        tenants = [owner["name"] for owner in references if str(owner.get("apiVersion")).startswith(GROUP_PREFIX)]
         tenants += [labels[key] for key in TENANT_LABELS if labels.get(key)]
         if tenants:
             yield meta["name"], Owner(tenants[0], f"Capsule's Tenant {tenants[0]}", NAME)

@@ -90,9 +90,8 @@ class CapsuleModel(OperatedModel):
         if value_at(obj, "spec.resourceQuotas.scope") != "Namespace":
             quotas += value_at(obj, "spec.resourceQuotas.items") or []
         unscoped = [quota.get("hard") or {} for quota in quotas if not quota.keys() & {"scopes", "scopeSelector"}]
-        return {
-            name: min(parse(other[name]) for other in unscoped if name in other) for hard in unscoped for name in hard
-        }
+        names = [name for hard in unscoped for name in hard]
+        return {name: min(parse(hard[name]) for hard in unscoped if name in hard) for name in names}
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:  # noqa: ARG002 - the signature of NamespaceGroups
         return bool(labels_of(obj).keys() & {MANAGED_BY, CREATED_BY, *GENERATED})

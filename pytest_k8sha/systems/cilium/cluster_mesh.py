@@ -86,9 +86,8 @@ def member_of(read: Reader) -> Member | None:
     aliases = (alias for obj in workloads for alias in value_at(obj, "spec.template.spec.hostAliases") or ())
     hosts = (host for alias in aliases for host in alias.get("hostnames") or ())
     peers = frozenset(host.removesuffix(PEER_DOMAIN) for host in hosts if host.endswith(PEER_DOMAIN))
-    return Member(
-        data.get("cluster-name", "default"), data["cluster-id"], data.get("max-connected-clusters", "255"), peers
-    )
+    name, limit = data.get("cluster-name", "default"), data.get("max-connected-clusters", "255")
+    return Member(name, data["cluster-id"], limit, peers)
 
 
 def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
@@ -110,16 +109,12 @@ def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
 def compare_service(service: Object, remote: Mapping[str, Sequence[Object]], *, complete: bool) -> Finding:
     """``remote`` has the Services of each connected cluster, and is ``complete`` if the mesh has no other clusters."""
     name = subject(service)
-    twins = {
-        cluster: s for cluster, services in remote.items() for s in services if subject(s) == name and is_global(s)
-    }
+    twins = {cluster: s for cluster in remote for s in remote[cluster] if subject(s) == name and is_global(s)}
     sharing = {cluster: twin for cluster, twin in twins.items() if annotation(twin, SHARED) != "false"}
     for cluster, twin in sharing.items():
         if missing := sorted(_port_names(service) - _port_names(twin)):
-            observation = (
-                f"cluster {cluster} has no port named {', '.join(missing)}, so its pods get no requests for it"
-            )
-            return Finding.failed(service, observation, remedy="give the ports the same names", code="ports-differ")
+            message = f"cluster {cluster} has no port named {', '.join(missing)}, so its pods get no requests for it"
+            return Finding.failed(service, message, remedy="give the ports the same names", code="ports-differ")
     needs_remote = annotation(service, AFFINITY) in {"local", "remote"} or annotation(service, SHARED) == "false"
     if sharing or (twins and not needs_remote):
         return Finding.passed(service, f"it is global in {', '.join(twins)} too")

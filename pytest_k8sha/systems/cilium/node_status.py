@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_ready, is_serving
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.extension import Problem, labels_of, name_of, redact_text, value_at
 
 if TYPE_CHECKING:
@@ -57,12 +58,8 @@ def node_problems(scope: Scope, now: datetime) -> Iterator[tuple[str, list[Probl
 
 def _endpoint_problems(pods: Sequence[Object], endpoints: dict[str, Object]) -> Iterator[Problem]:
     if unmanaged := [_key(pod) for pod in pods if _key(pod) not in endpoints]:
-        message = f"Cilium enforces no policy for {_listed(unmanaged)}, which it does not manage"
+        message = f"Cilium enforces no policy for pod {listed(unmanaged, 1)}, which it does not manage"
         yield Problem(message, "unmanaged-pods", remedy="restart these pods, which started before the agent")
     if stuck := [_key(pod) for pod in pods if value_at(endpoints.get(_key(pod)), "status.state") in STUCK]:
         remedy = "run `cilium-dbg endpoint list` in the node's agent, and check that the operator is ready"
-        yield Problem(f"the endpoint is not ready for {_listed(stuck)}", "endpoints-not-ready", remedy=remedy)
-
-
-def _listed(pods: Sequence[str]) -> str:
-    return f"pod {pods[0]}" + (f" and {len(pods) - 1} more" if pods[1:] else "")
+        yield Problem(f"the endpoint is not ready for pod {listed(stuck, 1)}", "endpoints-not-ready", remedy=remedy)

@@ -104,9 +104,8 @@ class Cilium(NetworkPlugin):
         for key, value in (("enable-policy", "never"), ("policy-audit-mode", "true")):
             if self._settings.get(key, "").lower() == value:
                 why = f"{direction.lower()}: Cilium enforces no policy, because {key} is {value} in cilium-config"
-                setting = AllowRule(
-                    f"{key} in cilium-config", f"is {value}: test the policies, then let Cilium enforce them"
-                )
+                mistake = f"is {value}: test the policies, then let Cilium enforce them"
+                setting = AllowRule(f"{key} in cilium-config", mistake)
                 return {self.name: (Step(when=True, action="allow", why=why, rule=setting),)}
         policies = [policy for scope in ("", namespace) for policy in self._policies.get((scope, direction), ())]
         if self._settings.get("enable-k8s-networkpolicy") != "false":

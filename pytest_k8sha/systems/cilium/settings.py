@@ -19,9 +19,9 @@ REPLACED = {
     "native-routing-cidr": ((1, 11), "ipv4-native-routing-cidr"),
     "enable-host-reachable-services": ((1, 12), "bpf-lb-sock"),
     "tunnel": ((1, 14), "routing-mode and tunnel-protocol"),
-    **dict.fromkeys(
-        ("enable-node-port", "enable-host-port", "enable-external-ips"), ((1, 19), "kube-proxy-replacement")
-    ),
+    "enable-node-port": ((1, 19), "kube-proxy-replacement"),
+    "enable-host-port": ((1, 19), "kube-proxy-replacement"),
+    "enable-external-ips": ((1, 19), "kube-proxy-replacement"),
 }
 """Settings that 1.20 does not have, with the release that replaced them."""
 CHOICES = {
@@ -118,9 +118,8 @@ def agent_mistakes(settings: Settings) -> Iterator[Finding]:
         cause = f"{masquerade} is off" if uses_iptables else f"{settings.name('enable-host-legacy-routing')} is on"
         message = f"the agent does not start: {bbr} needs BPF host routing, but {cause}"
         remedy = f"turn {bbr} off, or meet the requirements of BPF host routing: BPF masquerading and no kube-proxy"
-        yield settings.mistake(
-            REJECTED, "bbr-without-bpf-routing", "enable-bbr", message, remedy, "enable-bpf-masquerade"
-        )
+        related = "enable-bpf-masquerade"
+        yield settings.mistake(REJECTED, "bbr-without-bpf-routing", "enable-bbr", message, remedy, related)
 
 
 def _routing(settings: Settings) -> Iterator[Finding]:
@@ -152,11 +151,9 @@ def _load_balancing(settings: Settings) -> Iterator[Finding]:
     if not (balances and settings.tunnels and settings.get(key) in {"dsr", "hybrid"}):
         return
     if dispatch != "ipip" and (protocol, dispatch) != ("geneve", "geneve"):
-        effect = "falls back to snat" if settings.is_before(1, 14) else "does not start"
-        message = (
-            f"the agent {effect}: {settings.name(key)} {settings.get(key)} cannot be used with this {protocol} tunnel"
-        )
-        rule = NO_EFFECT if settings.is_before(1, 14) else REJECTED
+        rule, effect = (NO_EFFECT, "falls back to snat") if settings.is_before(1, 14) else (REJECTED, "does not start")
+        mode = f"{settings.name(key)} {settings.get(key)}"
+        message = f"the agent {effect}: {mode} cannot be used with this {protocol} tunnel"
         remedy = "use snat, native routing, or Geneve for both the tunnel and the DSR dispatch"
         yield settings.mistake(rule, "dsr-with-tunnel", key, message, remedy, "routing-mode")
 

@@ -51,6 +51,5 @@ def operator_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     yield from deployment_mistakes(operator.pod, "wait for its CRDs")
     if (settings := settings_for(operator)) and not operator.may_define("CILIUM_OPERATOR_API_SERVE_ADDR"):
         host, _, port = settings.get("operator-api-serve-addr", OPERATOR_ADDRESS).rpartition(":")
-        yield from probe_mistakes(
-            operator, int(port) if port.isdecimal() else None, loopback=host.strip("[]") in LOOPBACK
-        )
+        is_loopback = host.strip("[]") in LOOPBACK
+        yield from probe_mistakes(operator, int(port) if port.isdecimal() else None, loopback=is_loopback)

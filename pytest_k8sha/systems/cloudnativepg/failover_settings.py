@@ -50,11 +50,8 @@ def with_settings(replication: Replication, spec: Object) -> Replication:
     if (liveness.get("isolationCheck") or {}).get("enabled") is False:
         settings.append("isolationCheck.enabled = false")
         remedies.append("set spec.probes.liveness.isolationCheck.enabled to true")
-    failure = max(
-        STATUS_TIMEOUT,
-        _duration(probes.get("readiness") or {}, 30),
-        _duration(liveness, spec.get("livenessProbeTimeout", 30)),
-    )
+    readiness, liveness_timeout = probes.get("readiness") or {}, spec.get("livenessProbeTimeout", 30)
+    failure = max(STATUS_TIMEOUT, _duration(readiness, 30), _duration(liveness, liveness_timeout))
     return replace(
         replication,
         setting=f"{replication.setting}; CloudNativePG: {', '.join(settings)}",

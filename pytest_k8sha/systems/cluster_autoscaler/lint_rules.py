@@ -55,9 +55,8 @@ def _priorities(config_map: Object, scope: Scope) -> Iterator[Finding]:
     if PRIORITIES_KEY not in (config_map.get("data") or {}):
         message = f"the priority expander reads only the key {PRIORITIES_KEY}"
         yield IGNORED.failed("settings-not-read", at, message, f"name the key {PRIORITIES_KEY}")
-    commands = [
-        " ".join(c.argv) for pod in scope.pods for c in pod.containers if c.repository.endswith("/cluster-autoscaler")
-    ]
+    containers = (container for pod in scope.pods for container in pod.containers)
+    commands = [" ".join(c.argv) for c in containers if c.repository.endswith("/cluster-autoscaler")]
     if commands and not any(re.search(r"--expander[= ]\S*(?:priority|\$)", command) for command in commands):
         message = "Cluster Autoscaler runs without the priority expander, so it does not prefer these node groups"
         yield IGNORED.failed("expander-not-enabled", at, message, "add --expander=priority to its command", "warning")

@@ -76,10 +76,8 @@ class ClusterAutoscaler(NodeAutoscaler):
             return Growth(needed, "Cluster Autoscaler can add a node")
         if sum(group.max_size - group.size for group in groups) < needed:
             return Growth(reason="the node groups of Cluster Autoscaler are too close to their maxSize")
-        return Growth(
-            reason="Cluster Autoscaler has a node group below its maxSize, whose labels and taints are unknown",
-            possibly=True,
-        )
+        reason = "Cluster Autoscaler has a node group below its maxSize, whose labels and taints are unknown"
+        return Growth(reason=reason, possibly=True)
 
     def pod_blockers(self, owner: object, pods: list[Object], /) -> Iterator[Finding]:
         if any(annotations_of(pod).get(SAFE_TO_EVICT) == "false" for pod in pods):

@@ -4,17 +4,14 @@ from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SidecarInjector, Syste
 
 GROUP = "consul.hashicorp.com"
 API_VERSION = f"{GROUP}/v1alpha1"
+_INJECTOR = SidecarInjector("consul-dataplane", opt_out=(f"{GROUP}/connect-inject", "false"))
 
 SYSTEM = System(
     "Consul",
     __name__,
     reads=[ReadRule(GROUP, ["serviceintentions"], ["tenancy"]), ReadRule(GROUP, ["*"], ["failover"])],
     provides=[
-        AddOn(
-            sidecar_injectors=[
-                SidecarInjector("consul-dataplane", opt_out=("consul.hashicorp.com/connect-inject", "false"))
-            ]
-        ),
+        AddOn(sidecar_injectors=[_INJECTOR]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import combinations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Problem
@@ -58,9 +59,7 @@ def _permission_problems(permission: Object, field: str) -> Iterator[Problem]:
     http = permission.get("http") or {}
     if permission.get("action") not in ACTIONS:
         yield _rejected("a permission has no valid action", "no-action", field, "set its action to allow or deny")
-    yield from _conflicts(
-        http, (("pathExact", "pathPrefix"), ("pathExact", "pathRegex"), ("pathPrefix", "pathRegex")), field
-    )
+    yield from _conflicts(http, tuple(combinations(("pathExact", "pathPrefix", "pathRegex"), 2)), field)
     for key in ("pathExact", "pathPrefix"):
         if http.get(key) and not http[key].startswith("/"):
             yield _rejected(f"{key} does not begin with /", "relative-path", f"{field}.http.{key}", "add the slash")

@@ -80,9 +80,7 @@ def _agents(scope: Scope) -> list[Object]:
 
 @lint_rule(UNKNOWN, ENTRIES, kinds=[(GROUP, kind) for kind in FIELDS])
 def _entry(obj: Object, scope: Scope) -> Iterator[Finding]:
-    peerings = [
-        name_of(peering) for kind in ("PeeringAcceptor", "PeeringDialer") for peering in scope.objects(GROUP, kind)
-    ]
+    peerings = [name_of(p) for kind in ("PeeringAcceptor", "PeeringDialer") for p in scope.objects(GROUP, kind)]
     for parent, part, at in _parts(obj.get("spec") or {}, FieldPath(obj, ("spec",)), "spec"):
         allowed = FIELDS[obj["kind"]][parent].split()
         for key in (key for key in part if key not in allowed):
@@ -112,10 +110,8 @@ def _splitter(splitter: Object, scope: Scope) -> Iterator[Finding]:
     yield from _needs_http(name_of(splitter), at, scope)
     for index, split in enumerate(value_at(splitter, "spec.splits") or ()):
         resolver, subset = resolvers.get(split.get("service") or name_of(splitter)), split.get("serviceSubset")
-        is_local = resolver and not (
-            split.get("namespace") or split.get("partition") or value_at(resolver, "spec.redirect")
-        )
-        if is_local and subset and subset not in (value_at(resolver, "spec.subsets") or {}):
+        is_remote = split.get("namespace") or split.get("partition") or value_at(resolver, "spec.redirect")
+        if resolver and not is_remote and subset and subset not in (value_at(resolver, "spec.subsets") or {}):
             message = f"Consul rejects it, because the ServiceResolver has no subset {subset}"
             yield ENTRIES.failed("unknown-subset", at / index, message, "define the subset there", "error")
 
@@ -132,9 +128,7 @@ def _intentions(intentions: Object, scope: Scope) -> Iterator[Finding]:
             yield ENTRIES.failed("peer-not-limited", at / index, message, "give it the same permissions")
     entries = [s for obj in scope.objects(GROUP, "ServiceIntentions") for s in value_at(obj, "spec.sources") or ()]
     denies_rest = any((source.get("name"), source.get("action")) == ("*", "deny") for source in entries)
-    policies = [
-        agent.get("default_intention_policy") or value_at(agent, "acl.default_policy") for agent in _agents(scope)
-    ]
+    policies = [a.get("default_intention_policy") or value_at(a, "acl.default_policy") for a in _agents(scope)]
     if policies and "deny" not in policies and not denies_rest and any(s.get("action") != "deny" for s in sources):
         message = "the agents' configuration denies nothing by default, so every other service may connect too"
         remedy = 'allow each service that needs it, and then add the source {name: "*", action: deny}'

@@ -43,12 +43,11 @@ def _require_unique_name(service: MeshService) -> None:
 
 def _objects(service: MeshService, *sources: Object, defaults: Object | None = None, **spec: object) -> list[Object]:
     _require_unique_name(service)
+    intentions = {"destination": {"name": service.name}, "sources": [*sources], **spec}
     return [
         *(replace(service, name=caller).manifest() for caller in CALLERS),
         service.object(API_VERSION, "ServiceDefaults", {"protocol": "http", **(defaults or {})}),
-        service.object(
-            API_VERSION, "ServiceIntentions", {"destination": {"name": service.name}, "sources": [*sources], **spec}
-        ),
+        service.object(API_VERSION, "ServiceIntentions", intentions),
     ]
 
 
@@ -91,9 +90,7 @@ class Consul(ServiceMesh):
         return [provider, *_objects(service, ALLOW_ALL, jwt={"providers": [{"name": service.namespace}]})]
 
     def split(self, service: MeshService, weights: Mapping[str, int]) -> list[Object]:
-        subsets = {
-            version: {"filter": f'Service.Meta["pod-name"] == "{service.name}-{version}"'} for version in weights
-        }
+        subsets = {name: {"filter": f'Service.Meta["pod-name"] == "{service.name}-{name}"'} for name in weights}
         splits = [{"weight": weight, "serviceSubset": version} for version, weight in weights.items()]
         return [
             *self.allow_all(service),
@@ -103,11 +100,9 @@ class Consul(ServiceMesh):
 
     def fail_over(self, local: MeshService, remote: MeshService) -> ClusterFailover:
         """A peering does not say which cluster it leads to, so each cluster must have exactly one."""
-        outgoing, incoming = (
-            [*_list(s.cluster, "PeeringAcceptor"), *_list(s.cluster, "PeeringDialer")] for s in (local, remote)
-        )
-        kinds = sorted(obj["kind"] for obj in (*outgoing, *incoming))
-        if kinds != ["PeeringAcceptor", "PeeringDialer"] or len(outgoing) != 1:
+        kinds = ["PeeringAcceptor", "PeeringDialer"]
+        outgoing, incoming = ([obj for kind in kinds for obj in _list(s.cluster, kind)] for s in (local, remote))
+        if sorted(obj["kind"] for obj in (*outgoing, *incoming)) != kinds or len(outgoing) != 1:
             raise NotEvaluated("the trial needs one PeeringAcceptor in one cluster, and one PeeringDialer in the other")
         peer, consumer = name_of(outgoing[0]), name_of(incoming[0])
         exported = _objects(remote, ALLOW_ALL, {"name": CALLERS[0], "peer": consumer, "action": "allow"})

@@ -2,7 +2,4 @@
 
 from pytest_k8sha.systems.csi_snapshots import snapshots, trial_restore
 
-CHECKS = [
-    snapshots.check_snapshots,  # RST-VOL-001
-    trial_restore.check_snapshots_restore,  # RST-VOL-003
-]
+CHECKS = [snapshots.check_snapshots, trial_restore.check_snapshots_restore]

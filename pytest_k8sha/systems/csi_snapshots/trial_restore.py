@@ -20,6 +20,7 @@ from pytest_k8sha.extension import (
     eventually,
     nonce,
     redact_text,
+    value_at,
 )
 from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.suites.restore.controls import RESTORE
@@ -92,11 +93,8 @@ def _snapshot(cluster: Cluster, plan: VolumePlan) -> Object:
     """Returns a snapshot manifest with the class of the claim's newest snapshot, or the default class if there is
     none."""
     spec: Object = {"source": {"persistentVolumeClaimName": plan.claim}}
-    claim_snapshots = [
-        snapshot
-        for snapshot in cluster.resource(API, "VolumeSnapshot").list(plan.namespace)
-        if (snapshot["spec"].get("source") or {}).get("persistentVolumeClaimName") == plan.claim
-    ]
+    existing = cluster.resource(API, "VolumeSnapshot").list(plan.namespace)
+    claim_snapshots = [s for s in existing if value_at(s, "spec.source.persistentVolumeClaimName") == plan.claim]
     newest = max(claim_snapshots, key=lambda snapshot: str(snapshot["metadata"]["creationTimestamp"]), default=None)
     if newest and newest["spec"].get("volumeSnapshotClassName"):
         spec["volumeSnapshotClassName"] = newest["spec"]["volumeSnapshotClassName"]

@@ -56,10 +56,7 @@ def _scope(cluster: Cluster) -> Scope:
 def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
     def read(cluster: Cluster) -> list[Publisher]:
         scope = _scope(cluster)
-        return [
-            Publisher(cluster.name, controller, [*controller.records(scope)])
-            for controller in records.controllers(scope)
-        ]
+        return [Publisher(cluster.name, c, [*c.records(scope)]) for c in records.controllers(scope)]
 
     unread = len(judge.findings)
     publishers = [publisher for members in read_all(judge, overview, read).values() for publisher in members]
@@ -127,9 +124,7 @@ def _is_same_name(first: Record, second: Record) -> bool:
 
 def _judge_owners(judge: Judge, first: Controller, second: Controller, clusters: str, *, shares_names: bool) -> None:
     flags = {"txt-owner-id": "default", "txt-prefix": "", "txt-suffix": "", "registry": "txt"}
-    owner, other = (
-        [controller.value(flag, default) for flag, default in flags.items()] for controller in (first, second)
-    )
+    owner, other = ([c.value(flag, default) for flag, default in flags.items()] for c in (first, second))
     policies = [first.value("policy", "sync"), second.value("policy", "sync")]
     name, deletes = ObjectRef.for_name(f"owner ids of {clusters}"), "sync" in policies
     if owner[-1] == "noop":
@@ -155,9 +150,8 @@ def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
     roles = [record.properties.get("aws-failover") for record in (first, second)]
     if first.identifier == second.identifier:
         if records.contest(first, second):
-            reason = (
-                f"both use the set identifier {first.identifier}" if first.identifier else "they have no set identifier"
-            )
+            identifier = first.identifier
+            reason = f"both use the set identifier {identifier}" if identifier else "they have no set identifier"
             yield "record-contested", f"{reason}, so the name leads to only one of them"
     elif first.policies != second.policies or not (first.identifier and second.identifier):
         policies = " and ".join("".join(record.policies[:1]) or "none" for record in (first, second))

@@ -83,12 +83,9 @@ def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     names = (*ANNOTATIONS, *ANNOTATIONS_OF_ROUTING)
     for key in keys:
         if (name := key.partition("/")[2]) not in names and (near := get_close_matches(name, names, n=1, cutoff=0.85)):
-            yield DNS_RECORD.failed(
-                f"unknown-annotation:{name}", at / key, f"{name} is ignored", f"write {near[0]}", "warning"
-            )
-    prefixes = (
-        tuple(prefix for controller in records.controllers(scope) for prefix in controller.prefixes) if keys else ()
-    )
+            message, remedy = f"{name} is ignored", f"write {near[0]}"
+            yield DNS_RECORD.failed(f"unknown-annotation:{name}", at / key, message, remedy, "warning")
+    prefixes = tuple(prefix for c in records.controllers(scope) for prefix in c.prefixes) if keys else ()
     if prefixes and not any(key.startswith(prefixes) for key in annotations_of(obj)):
         message = f"external-dns reads only annotations that begin with {prefixes[0]}, and ignores these"
         remedy = "add the annotations with that prefix; the default prefix changed in version 0.22"
@@ -114,9 +111,8 @@ def _federated(obj: Object, _: Scope) -> Iterator[Finding]:
             if any(records.contest(record, earlier) for earlier in published):
                 yield DNS_RECORD.failed("record-contested", at, f"several clusters {_contested(record)}", PER_CLUSTER)
             published.append(record)
-    is_shared = (
-        len(clusters) > 1 if clusters is not None else value_at(obj, "spec.placement.clusterSelector") is not None
-    )
+    has_selector = value_at(obj, "spec.placement.clusterSelector") is not None
+    is_shared = has_selector if clusters is None else len(clusters) > 1
     if not is_shared or published:
         return
     for record in records.annotated(template, FieldPath(obj, ("spec", "template"))):

@@ -57,9 +57,7 @@ def annotated(obj: Object, at: FieldPath, prefixes: tuple[str, ...] = (ALPHA_PRE
     """Yields the records of a Service or an Ingress, or of the template of one at ``at``."""
     annotations = value_at(obj, "metadata.annotations") or {}
     prefix = next((prefix for prefix in prefixes if any(key.startswith(prefix) for key in annotations)), "")
-    properties = {
-        key.removeprefix(prefix): str(value) for key, value in annotations.items() if prefix and key.startswith(prefix)
-    }
+    properties = {k.removeprefix(prefix): str(v) for k, v in annotations.items() if prefix and k.startswith(prefix)}
     source = properties.get("ingress-hostname-source")
     names = properties.get("hostname", "").replace(" ", "").split(",") if source != "defined-hosts-only" else []
     names += [rule.get("host", "") for rule in value_at(obj, "spec.rules") or () if source != "annotation-only"]
@@ -73,10 +71,8 @@ def records_of(obj: Object, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) 
         yield from annotated(obj, FieldPath(obj), prefixes)
         return
     for index, endpoint in enumerate(value_at(obj, "spec.endpoints") or ()):
-        properties = {
-            p.get("name", "").replace("/", "-", 1): str(p.get("value", ""))
-            for p in endpoint.get("providerSpecific") or ()
-        }
+        specific = endpoint.get("providerSpecific") or ()
+        properties = {p.get("name", "").replace("/", "-", 1): str(p.get("value", "")) for p in specific}
         fields = {"ttl": "recordTTL", "set-identifier": "setIdentifier", "type": "recordType"}
         properties |= {key: str(endpoint[field]) for key, field in fields.items() if endpoint.get(field)}
         properties["target"] = ",".join(endpoint.get("targets") or ())

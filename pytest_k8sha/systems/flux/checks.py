@@ -33,9 +33,6 @@ def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
         yield from unmet(obj, "Ready")
 
 
-_STATUS_RULES = dict.fromkeys([*RULES, ("source.toolkit.fluxcd.io", "GitRepository")], _reconciled)
-
-
 @_check(
     "FLT-FLX-001",
     "Flux can apply every Kustomization and HelmRelease as it is written",
@@ -57,7 +54,8 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("flux-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
-    judge_objects(judge, cluster, _STATUS_RULES, "Kustomization, HelmRelease or GitRepository")
+    rules = dict.fromkeys([*RULES, ("source.toolkit.fluxcd.io", "GitRepository")], _reconciled)
+    judge_objects(judge, cluster, rules, "Kustomization, HelmRelease or GitRepository")
 
 
 CHECKS = [check_settings, check_status]

@@ -28,9 +28,8 @@ def release(obj: Object, scope: Scope) -> Iterator[Finding]:
         yield REJECTED.failed("invalid-kubeconfig", at / "kubeConfig", message, remedy)
     if obj["kind"] == "Kustomization" and spec.get("kubeConfig") and spec.get("sourceRef"):
         siblings = scope.by_name(KUSTOMIZE, "Kustomization", obj["metadata"]["namespace"])
-        if twin := next(
-            (n for n, other in siblings.items() if n < name_of(obj) and _content(other) == _content(obj)), ""
-        ):
+        twins = (name for name, other in siblings.items() if name < name_of(obj) and _content(other) == _content(obj))
+        if twin := next(twins, ""):
             message = f"it applies the same files to the same cluster as the Kustomization {twin}"
             remedy = "name the kubeconfig of the cluster that it is meant for"
             yield NOT_PLACED.failed("same-cluster", at / "kubeConfig", message, remedy, "warning")

@@ -22,8 +22,7 @@ _PREFIX_LIST = re.compile(r"(\w+) *:?= *input\.parameters\.(\w+)\[_\]")
 
 @lint_rule(POLICY_NOT_LOADED, POLICY_GAP, kinds=[TEMPLATES])
 def _template(template: Object, scope: Scope) -> Iterator[Finding]:
-    kind = value_at(template, _KIND)
-    if not kind:
+    if not (kind := value_at(template, _KIND)):
         return
     if name_of(template) != kind.lower():
         at = FieldPath(template, ("metadata", "name"))
@@ -34,11 +33,9 @@ def _template(template: Object, scope: Scope) -> Iterator[Finding]:
         rego = _COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), target.get("rego") or "")
         at = FieldPath(template, ("spec", "targets", index, "rego"))
         yield from _rego(rego, "".join(target.get("libs") or ()), at)
-        prefix_lists += [
-            parameter
-            for variable, parameter in _PREFIX_LIST.findall(rego)
-            if re.search(rf"startswith\(\w+\.image, *{variable}\)", rego)
-        ]
+        for variable, parameter in _PREFIX_LIST.findall(rego):
+            if re.search(rf"startswith\(\w+\.image, *{variable}\)", rego):
+                prefix_lists.append(parameter)
         prefix_lists += re.findall(r"any_prefix_match\(\w+\.image, *input\.parameters\.(\w+)\)", rego)
     for constraint in scope.objects(GROUP, kind):
         yield from _parameters(constraint, template)
@@ -79,9 +76,8 @@ def _match(constraint: Object, scope: Scope) -> Iterator[Finding]:
     if (action := value_at(constraint, "spec.enforcementAction")) in {"dryrun", "warn"}:
         message = f"with enforcementAction {action}, the constraint denies nothing"
         remedy = "first correct the violations in its status, then set deny"
-        yield POLICY_GAP.failed(
-            "not-enforced", FieldPath(constraint, ("spec", "enforcementAction")), message, remedy, "note"
-        )
+        location = FieldPath(constraint, ("spec", "enforcementAction"))
+        yield POLICY_GAP.failed("not-enforced", location, message, remedy, "note")
     kinds = {kind for entry in match.get("kinds") or [] for kind in entry.get("kinds") or []}
     if kinds == {"Pod"} and not scope.objects("expansion.gatekeeper.sh", "ExpansionTemplate"):
         message = "it matches only pods: a Deployment that violates it is accepted, and then gets no pods"

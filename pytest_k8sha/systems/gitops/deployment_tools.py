@@ -52,9 +52,8 @@ def _flux_source(obj: Mapping[str, Any]) -> str:
 
 
 def _flux_patch_field(obj: Mapping[str, Any]) -> str:
-    return (
-        "spec.postRenderers[].kustomize.patches" if "helm.toolkit.fluxcd.io/name" in labels_of(obj) else "spec.patches"
-    )
+    is_helm = "helm.toolkit.fluxcd.io/name" in labels_of(obj)
+    return "spec.postRenderers[].kustomize.patches" if is_helm else "spec.patches"
 
 
 def _flux_keeps(obj: Mapping[str, Any]) -> bool:

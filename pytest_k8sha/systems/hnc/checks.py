@@ -91,13 +91,8 @@ def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
         ResourceRule(API_VERSION, "SubnamespaceAnchor", anchor_problems),
         ResourceRule(API_VERSION, QUOTA, quota_problems),
     ]
-    objects = [
-        (rule, obj)
-        for rule in rules
-        if rule.kind in served
-        for obj in cluster.resource(API_VERSION, rule.kind).list()
-        if not is_being_deleted(obj)
-    ]
+    listed = ((r, obj) for r in rules if r.kind in served for obj in cluster.resource(API_VERSION, r.kind).list())
+    objects = [(rule, obj) for rule, obj in listed if not is_being_deleted(obj)]
     require(objects, "HierarchyConfiguration")
     for rule, obj in objects:
         judge.add(rule.evaluate(obj))
@@ -121,8 +116,7 @@ def anchor_problems(anchor: Object) -> Iterator[Problem]:
 
 
 def quota_problems(quota: Object) -> Iterator[Problem]:
-    enforced = value_at(quota, "status.hard") or {}
-    hard = value_at(quota, "spec.hard") or {}
+    enforced, hard = value_at(quota, "status.hard") or {}, value_at(quota, "spec.hard") or {}
     if missing := [name for name in hard if name not in enforced or parse(enforced[name]) != parse(hard[name])]:
         message = f"HNC does not enforce its limit of {', '.join(missing)}"
         remedy = "first check that the usage is within the limits, then run HNC with --enable-hrq and its webhooks"

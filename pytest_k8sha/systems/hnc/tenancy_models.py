@@ -37,8 +37,7 @@ class HncModel(OperatedModel):
         cluster, root = tenant.cluster, tenant.namespace
         cluster.announce_namespaces(tenant.namespaces[1:])
         template.make_namespaces(cluster, namespaces[:1])
-        hierarchy = {"metadata": {"name": "hierarchy"}, "spec": {"allowCascadingDeletion": True}}
-        self.wait(tenant, lambda: _refusal(tenant, "HierarchyConfiguration", hierarchy, root))
+        self.wait(tenant, lambda: _allow_cascading_deletion(tenant))
         anchors = cluster.resource(API_VERSION, self.kind)
         for anchor in self.main_objects(objects):
             name, parent = name_of(anchor), anchor["metadata"].get("namespace") or root
@@ -91,10 +90,11 @@ class HncModel(OperatedModel):
         return any(labels_of(copy).get(INHERITED_FROM) == obj["metadata"]["namespace"] for copy in copies)
 
 
-def _refusal(tenant: Tenant, kind: str, body: Object, namespace: str) -> str:
-    """Applies an object. HNC's webhooks answer 503 until its controller has seen a new namespace."""
+def _allow_cascading_deletion(tenant: Tenant) -> str:
+    """Returns the refusal, if any. HNC's webhooks answer 503 until its controller has seen a new namespace."""
+    body = {"metadata": {"name": "hierarchy"}, "spec": {"allowCascadingDeletion": True}}
     try:
-        tenant.cluster.apply([{"apiVersion": API_VERSION, "kind": kind, **body}], namespace)
+        tenant.cluster.apply([{"apiVersion": API_VERSION, "kind": "HierarchyConfiguration", **body}], tenant.namespace)
     except ApiError as error:
         if error.status != 503:
             raise

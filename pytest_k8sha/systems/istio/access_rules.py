@@ -50,12 +50,8 @@ def authorization_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
         yield OPEN_ACCESS.failed("mesh-wide-allow", at / "rules", message, remedy, "error")
     for index, rule in enumerate(rules):
         location = at / "rules" / index
-        if (
-            action == "ALLOW"
-            and index
-            and {(*rules[index - 1],), (*rule,)} == {("from",), ("to",)}
-            and not _exempts_paths(rules[index - 1] | rule)
-        ):
+        is_split = action == "ALLOW" and index and {(*rules[index - 1],), (*rule,)} == {("from",), ("to",)}
+        if is_split and not _exempts_paths(rules[index - 1] | rule):
             message = "from and to are in separate rules, so the source may do anything, and any caller may do this"
             yield OPEN_ACCESS.failed("split-rule", location, message, "if both must hold, remove the dash between them")
         for number, entry in enumerate(rule.get("from") or []):
@@ -71,9 +67,7 @@ def _exempts_paths(rule: Object) -> bool:
 
 
 def _source(source: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
-    domains = {
-        domain for c in mesh.settings for domain in (c.get("trustDomain", ""), *(c.get("trustDomainAliases") or []))
-    }
+    domains = {d for c in mesh.settings for d in (c.get("trustDomain", ""), *(c.get("trustDomainAliases") or []))}
     for index, principal in enumerate(source.get("principals") or []):
         location, match = at / "principals" / index, _PRINCIPAL.fullmatch(principal)
         if principal.startswith(("spiffe://", "system:serviceaccount:")) or not {"/", "*", "$"} & {*principal}:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, lint_rule, value_at
 from pytest_k8sha.rules.lint.relations.evaluation import CLAIMED_TWICE
+from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
     NEVER_MATCHES,
@@ -22,10 +23,6 @@ if TYPE_CHECKING:
 _PLAIN_HTTP = {"HTTP", "HTTP2", "GRPC", "GRPC-WEB"}
 
 
-def _title(obj: Object) -> str:
-    return f"{obj['kind']} {namespace_of(obj)}/{name_of(obj)}"
-
-
 @lint_rule(CLAIMED_TWICE, kinds=[(NETWORKING, "VirtualService"), (NETWORKING, "ServiceEntry")])
 def shared_hosts(obj: Object, scope: Scope) -> Iterator[Finding]:
     """Istio merges the VirtualServices of a host only on a gateway."""
@@ -35,13 +32,13 @@ def shared_hosts(obj: Object, scope: Scope) -> Iterator[Finding]:
             continue
         at = FieldPath(obj, ("spec", "hosts"))
         if obj["kind"] == "VirtualService":
-            message = f"{_title(other)} also routes {host} inside the mesh, where Istio uses only one of them"
+            message = f"{subject(other)} also routes {host} inside the mesh, where Istio uses only one of them"
             yield CLAIMED_TWICE.failed(f"shared-host:{host}", at, message, "put the routes into one VirtualService")
             return
         protocols = {port["number"]: port.get("protocol", "").upper() for port in spec_of(other).get("ports") or []}
         for port in spec_of(obj).get("ports") or []:
             if (protocol := protocols.get(port["number"])) and protocol != port.get("protocol", protocol).upper():
-                message = f"{_title(other)} declares {host}:{port['number']} as {protocol}; only one protocol applies"
+                message = f"{subject(other)} declares {host}:{port['number']} as {protocol}; only one protocol applies"
                 yield CLAIMED_TWICE.failed(f"shared-port:{host}", at, message, "use the same protocol in both")
                 return
 
@@ -57,7 +54,7 @@ def shared_listeners(gateway: Object, scope: Scope) -> Iterator[Finding]:
             for rival in spec_of(other).get("servers") or []:
                 if conflict := _conflict(server, rival, selects_all=selector <= theirs):
                     at, port = FieldPath(gateway, ("spec", "servers", index)), server["port"]["number"]
-                    message = f"on port {port} of the same pods, {_title(other)} {conflict[1]}"
+                    message = f"on port {port} of the same pods, {subject(other)} {conflict[1]}"
                     remedy = "use another port" if conflict[0] == "shared-port" else "keep one server for both"
                     yield CLAIMED_TWICE.failed(f"{conflict[0]}:{port}", at, message, remedy)
                     return
@@ -93,6 +90,6 @@ def sidecar(obj: Object, scope: Scope) -> Iterator[Finding]:
         theirs = value_at(other, "spec.workloadSelector.labels") or {}
         overlaps = selector and theirs and any(theirs.items() <= pod.labels.items() for pod in selected)
         if other is not obj and (theirs == selector or overlaps):
-            message = f"{_title(other)} applies to the same pods, and Istio uses only one of them"
+            message = f"{subject(other)} applies to the same pods, and Istio uses only one of them"
             yield CLAIMED_TWICE.failed("shared-pods", at, message, "merge the two Sidecars")
             return

@@ -74,9 +74,8 @@ def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[F
     fails_over = locality.get("failover") or locality.get("failoverPriority")
     if locality.get("enabled") is False:
         if fails_over:
-            yield NO_FAILOVER.failed(
-                "disabled", location / "enabled", "the failover is disabled", "enable it", "warning"
-            )
+            message = "the failover is disabled"
+            yield NO_FAILOVER.failed("disabled", location / "enabled", message, "enable it", "warning")
     elif locality and not has_detection:
         remedy = "add outlierDetection, for example with consecutive5xxErrors: 5 and maxEjectionPercent: 100"
         if locality.get("distribute"):

@@ -20,14 +20,5 @@ def _is_mesh_wide(obj: Object) -> bool:
     return obj["metadata"].get("namespace") in ROOT_NAMESPACES and "gateway" not in str(target).lower()
 
 
-NETWORK_ADDONS = [
-    NetworkAddon(
-        "security.istio.io",
-        {
-            "AuthorizationPolicy": PolicyEffect(
-                ("Ingress",), can_allow=False, enforced=mesh_objects.is_enforced, cluster_wide=_is_mesh_wide
-            )
-        },
-        enforcer=policy_evaluation.read,
-    )
-]
+_EFFECT = PolicyEffect(("Ingress",), can_allow=False, enforced=mesh_objects.is_enforced, cluster_wide=_is_mesh_wide)
+NETWORK_ADDONS = [NetworkAddon("security.istio.io", {"AuthorizationPolicy": _EFFECT}, enforcer=policy_evaluation.read)]

@@ -24,7 +24,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 )
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name, unknown_fields
 from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all, without_source
-from pytest_k8sha.systems.istio.mesh_objects import is_enforced
+from pytest_k8sha.systems.istio.mesh_objects import is_enforced, spec_of
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
 
 if TYPE_CHECKING:
@@ -107,16 +107,12 @@ def _undiscovered(view: ClusterView, config_map: Object, root: str) -> set[str]:
         raise NotEvaluated(f"the discoverySelectors in ConfigMap {name_of(config_map)} are not valid") from error
 
 
-def _spec(obj: Object) -> Object:
-    return obj.get("spec") or {}
-
-
 def _selector(obj: Object) -> Mapping[str, str]:
-    return (_spec(obj).get("selector") or {}).get("matchLabels") or {}
+    return (spec_of(obj).get("selector") or {}).get("matchLabels") or {}
 
 
 def _has_target(obj: Object) -> bool:
-    return bool(_spec(obj).get("targetRef") or _spec(obj).get("targetRefs"))
+    return bool(spec_of(obj).get("targetRef") or spec_of(obj).get("targetRefs"))
 
 
 class Istio(Mesh):
@@ -138,7 +134,7 @@ class Istio(Mesh):
         for index, obj in enumerate(policies):
             home = obj["metadata"]["namespace"]
             # The root namespace also holds the policies of its own gateways.
-            if home != settings.root or not _has_target(obj) or "GatewayClass" in str(_spec(obj)):
+            if home != settings.root or not _has_target(obj) or "GatewayClass" in str(spec_of(obj)):
                 self._by_namespace.setdefault(home, []).append(index)
         self._rules = cache(self._read_rules)
 
@@ -226,7 +222,7 @@ class Istio(Mesh):
         not_http = any_of(tcp_ports(str(n)) for n, entry in self._view.service_ports(pod) if _is_not_http(entry))
         denials, allowances = [], []
         for index in indexes:
-            name, action = policy_name(self._policies[index]), _spec(self._policies[index]).get("action") or "ALLOW"
+            name, action = policy_name(self._policies[index]), spec_of(self._policies[index]).get("action") or "ALLOW"
             if proxy.mode == "ambient":
                 rules = self._rules(index, "ztunnel")
             else:
@@ -248,7 +244,7 @@ class Istio(Mesh):
     def _read_rules(self, index: int, kind: Filter) -> list[Condition]:
         """Returns the condition of each rule, or a single one for a policy that has none or is not understood."""
         obj = self._policies[index]
-        name, spec = policy_name(obj), _spec(obj)
+        name, spec = policy_name(obj), spec_of(obj)
         allows = (spec.get("action") or "ALLOW") == "ALLOW"
         reader = RuleReader(name, obj["metadata"]["namespace"], allows, kind, self._settings.trust_domains)
         try:
@@ -266,8 +262,8 @@ class Istio(Mesh):
         for namespace, for_workload in ((root, False), (home, False), (home if home != root else "", True)):
             for obj in (obj for obj in self._authentications if obj["metadata"]["namespace"] == namespace):
                 if bool(_selector(obj)) is for_workload and _selector(obj).items() <= pod.labels.items():
-                    mode = _mode(_spec(obj).get("mtls"), mode)
-                    by_port = _spec(obj).get("portLevelMtls") or {} if for_workload else {}
+                    mode = _mode(spec_of(obj).get("mtls"), mode)
+                    by_port = spec_of(obj).get("portLevelMtls") or {} if for_workload else {}
                     break
         other_ports = negate(tcp_ports(",".join(map(str, by_port))))
         modes = [(other_ports, mode), *((tcp_ports(str(port)), _mode(entry, mode)) for port, entry in by_port.items())]
@@ -280,7 +276,7 @@ class Istio(Mesh):
 
 
 def _allow_rule(policy: Object, number: int) -> AllowRule | None:
-    name, rules = f"spec.rules[{number}] of {policy_name(policy)}", _spec(policy).get("rules")
+    name, rules = f"spec.rules[{number}] of {policy_name(policy)}", spec_of(policy).get("rules")
     if not (rules and isinstance(rules, list) and isinstance(rule := rules[number], dict)):
         return None
     if rule.get("from"):

@@ -67,9 +67,7 @@ def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
             message, remedy = f"Gateway {home}/{name} does not exist", "create it, or refer to it as NAMESPACE/NAME"
             yield NEVER_MATCHES.failed(f"no-gateway:{name}", at / "gateways" / index, message, remedy)
     for host in hosts if not references else ():
-        if not (
-            ".svc" in host or "*" in host or "$" in host or any(overlap(host, other) for other in mesh.entry_hosts)
-        ):
+        if not (".svc" in host or "*" in host or "$" in host or any(overlap(host, h) for h in mesh.entry_hosts)):
             message = f"it names no gateway, so it does not apply to requests for {host} from outside the mesh"
             remedy = "list the Gateway under gateways; for callers inside the mesh, declare the host in a ServiceEntry"
             yield NEVER_MATCHES.failed(f"mesh-only:{host}", at / "hosts", message, remedy, "warning")
@@ -130,9 +128,8 @@ def _covers(wider: Object, match: Object) -> bool:
             continue
         if key == "uri":
             path = value_at(match, "uri.prefix") or value_at(match, "uri.exact") or "/"
-            is_covered = condition.get("regex") == ".*" or (
-                "prefix" in condition and path.startswith(condition["prefix"])
-            )
+            matches_all = condition.get("regex") == ".*"
+            is_covered = matches_all or ("prefix" in condition and path.startswith(condition["prefix"]))
         else:
             is_covered = isinstance(condition, dict) and all((other or {}).get(k) == v for k, v in condition.items())
         if not is_covered:
@@ -191,9 +188,8 @@ def _destination(destination: Object, mesh: MeshObjects, at: FieldPath, effect: 
         is_proved = mesh.is_cluster or any("*" not in spec_of(rule)["host"] for rule in rules)
         if not is_proved and _is_defined_elsewhere(written, subset, mesh):
             return
-        message = (
-            f"no DestinationRule{'' if is_proved else ' in the manifests'} defines the subset {subset} of {written}"
-        )
+        where = "" if is_proved else " in the manifests"
+        message = f"no DestinationRule{where} defines the subset {subset} of {written}"
         message += f", so {effect}" if is_proved else f"; without one, {effect}"
         remedy = "define the subset in the host's DestinationRule before you route to it"
         severity: Severity = "error" if is_proved else "warning"
@@ -251,11 +247,8 @@ def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
     if fault and (route.get("retries") or route.get("timeout")):
         message = "retries and the timeout do not apply to a fault that the same route injects, so it cannot test them"
         yield IGNORED.failed("fault-with-retries", at / "fault", message, "inject the fault at the server", "warning")
-    if (
-        value_at(route, "retries.attempts")
-        and "5xx" in str(value_at(route, "retries.retryOn"))
-        and not _is_read_only(route)
-    ):
+    retries_5xx = value_at(route, "retries.attempts") and "5xx" in str(value_at(route, "retries.retryOn"))
+    if retries_5xx and not _is_read_only(route):
         message = "it retries requests of every method after a 5xx or a timeout, so a write may be executed twice"
         remedy = "unless all writes are idempotent, retry on 5xx only in a route that matches the method GET"
         yield TEST_TRAFFIC.failed("writes-retried", at / "retries", message, remedy, "note")
@@ -266,12 +259,8 @@ def gateway(obj: Object, scope: Scope) -> Iterator[Finding]:
     selector = spec_of(obj).get("selector") or {}
     known = getattr(scope, "pods", ())  # a caller from an earlier release may pass None
     pods = [pod for pod in known if selector and selector.items() <= pod.labels.items()]
-    services = [
-        s for pod in pods for s in scope.by_name("", "Service", pod.namespace).values() if pod.is_selected_by(s)
-    ]
-    ports = {
-        port.get(key) for s in services for port in spec_of(s).get("ports") or [] for key in ("port", "targetPort")
-    }
+    services = [s for p in pods for s in scope.by_name("", "Service", p.namespace).values() if p.is_selected_by(s)]
+    ports = {p.get(key) for s in services for p in spec_of(s).get("ports") or [] for key in ("port", "targetPort")}
     for index, server in enumerate(spec_of(obj).get("servers") or []):
         at, tls = FieldPath(obj, ("spec", "servers", index)), server.get("tls") or {}
         protocol, mode = server["port"]["protocol"].upper(), tls.get("mode")

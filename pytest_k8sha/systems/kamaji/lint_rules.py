@@ -50,9 +50,7 @@ def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Finding]:
 @lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
 def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     path = "spec.controlPlane.deployment.extraArgs.apiServer"
-    if any(
-        re.match(r"--authorization-mode=.*AlwaysAllow", argument) for argument in value_at(control_plane, path) or []
-    ):
+    if any(re.match(r"--authorization-mode=.*AlwaysAllow", flag) for flag in value_at(control_plane, path) or []):
         message = "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
         remedy = "bind the users to roles, then remove the argument"
         yield NOT_CONFINED.failed("always-allow", at(control_plane, path), message, remedy)
@@ -90,9 +88,8 @@ def _network(control_plane: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNUSABLE, kinds=[DATA_STORE])
 def _store(store: Object, _: Scope) -> Iterator[Finding]:
-    if not all(
-        re.fullmatch(r"(\[[^]]+]|[^:/]+):\d+", endpoint) for endpoint in value_at(store, "spec.endpoints") or []
-    ):
+    endpoints = value_at(store, "spec.endpoints") or []
+    if not all(re.fullmatch(r"(\[[^]]+]|[^:/]+):\d+", endpoint) for endpoint in endpoints):
         message, remedy = "an endpoint is not HOST:PORT", "write each endpoint with a port and without a scheme"
         yield UNUSABLE.failed("invalid-endpoint", at(store, "spec.endpoints"), message, remedy)
     key = "spec.tlsConfig.certificateAuthority.privateKey"

@@ -9,6 +9,15 @@ POLICIES = [
     "clusteroverridepolicies",
     "clustertaintpolicies",
 ]
+_DRIFT = DriftRule(
+    labels=("work.karmada.io/permanent-id",),
+    annotations=(
+        "work.karmada.io/name",
+        "work.karmada.io/namespace",
+        "resourcetemplate.karmada.io/managed-labels",
+        "resourcetemplate.karmada.io/managed-annotations",
+    ),
+)
 
 SYSTEM = System(
     "Karmada",
@@ -19,19 +28,7 @@ SYSTEM = System(
         ReadRule("work.karmada.io", ["resourcebindings", "clusterresourcebindings"], ["failover"]),
     ],
     provides=[
-        AddOn(
-            drift_rules=[
-                DriftRule(
-                    labels=("work.karmada.io/permanent-id",),
-                    annotations=(
-                        "work.karmada.io/name",
-                        "work.karmada.io/namespace",
-                        "resourcetemplate.karmada.io/managed-labels",
-                        "resourcetemplate.karmada.io/managed-annotations",
-                    ),
-                )
-            ]
-        ),
+        AddOn(drift_rules=[_DRIFT]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

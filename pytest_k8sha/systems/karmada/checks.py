@@ -36,9 +36,7 @@ def _binding(binding: Object, _: Scope) -> Iterator[Problem]:
         yield from problems
     elif value_at(spec, "suspension.dispatching") or value_at(spec, "suspension.dispatchingOnClusters"):
         yield Problem("its dispatching is suspended", "suspended", remedy="remove spec.suspension from its policy")
-    elif failed := [
-        state["clusterName"] for state in states if not state.get("applied") and state.get("appliedMessage")
-    ]:
+    elif failed := [s["clusterName"] for s in states if not s.get("applied") and s.get("appliedMessage")]:
         yield Problem(f"it could not be applied in {', '.join(failed)}", "not-applied")
     elif unhealthy := [state["clusterName"] for state in states if state.get("health") == "Unhealthy"]:
         yield Problem(f"it is unhealthy in {', '.join(unhealthy)}", "unhealthy", remedy="check the workload there")
@@ -122,11 +120,8 @@ def check_eviction(cluster: Cluster, judge: Judge) -> None:
     policies = [policy for kind in PROPAGATION for policy in scope.objects(POLICY, kind)]
     policies = [p for p in policies if is_divided(p) or value_at(p, "spec.failover.cluster") is not None]
     require(policies, "policy that divides replicas or sets spec.failover.cluster")
-    evicting = [
-        spec
-        for spec in (policy["spec"] for policy in scope.objects(POLICY, "ClusterTaintPolicy"))
-        if spec.get("addOnConditions") and any(taint["effect"] == "NoExecute" for taint in spec["taints"])
-    ]
+    specs = [policy["spec"] for policy in scope.objects(POLICY, "ClusterTaintPolicy")]
+    evicting = [s for s in specs if s.get("addOnConditions") and any(t["effect"] == "NoExecute" for t in s["taints"])]
     members = {name_of(member): member for member in scope.objects("cluster.karmada.io", "Cluster")}
     for policy in policies:
         names = sorted(named_clusters(policy) or members) or ["a member"]

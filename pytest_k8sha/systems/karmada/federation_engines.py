@@ -52,9 +52,8 @@ class Karmada(HubEngine):
             if obj["kind"] == "Service" and placement.importers:
                 version, ports = f"{SERVICES}/v1alpha1", [{"port": port["port"]} for port in obj["spec"]["ports"]]
                 export = {"apiVersion": version, "kind": "ServiceExport", "metadata": obj["metadata"]}
-                imported = hub_object(
-                    version, "ServiceImport", name_of(obj), self.namespace, {"type": "ClusterSetIP", "ports": ports}
-                )
+                spec = {"type": "ClusterSetIP", "ports": ports}
+                imported = hub_object(version, "ServiceImport", name_of(obj), self.namespace, spec)
                 manifests += [self._policy(export, placement.clusters, placement), export]
                 manifests += [self._policy(imported, placement.importers, placement), imported]
         return manifests

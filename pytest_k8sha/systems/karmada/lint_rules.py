@@ -48,9 +48,8 @@ def propagation(policy: Object, _: Scope) -> Iterator[Finding]:
         is_endless = toleration.get("effect", "NoExecute") == "NoExecute" and "tolerationSeconds" not in toleration
         if covers_all and is_endless and value_at(policy, "spec.failover.cluster") is not None:
             message = "it sets spec.failover.cluster, but tolerates every NoExecute taint without a time limit"
-            yield NO_FAILOVER.failed(
-                "tolerates-loss", at / "clusterTolerations" / index, message, "remove the toleration"
-            )
+            remedy = "remove the toleration"
+            yield NO_FAILOVER.failed("tolerates-loss", at / "clusterTolerations" / index, message, remedy)
     yield from _weights(policy, names, at / "replicaScheduling" / "weightPreference")
 
 
@@ -102,9 +101,7 @@ def _propagated_by(override: Object, scope: Scope) -> list[Object]:
     return [policy for policy in policies if objects <= selected(policy)] if is_exact else []
 
 
-@lint_rule(
-    BAD_OVERRIDE, NO_FAILOVER, REJECTED, kinds=[(POLICY, kind) for kind in ("OverridePolicy", "ClusterOverridePolicy")]
-)
+@lint_rule(BAD_OVERRIDE, NO_FAILOVER, REJECTED, kinds=[(POLICY, "OverridePolicy"), (POLICY, "ClusterOverridePolicy")])
 def override(policy: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = policy["spec"], FieldPath(policy, ("spec", "overrideRules"))
     if spec.get("overrideRules") and (spec.get("targetCluster") or spec.get("overriders")):
@@ -114,6 +111,7 @@ def override(policy: Object, scope: Scope) -> Iterator[Finding]:
     for index, rule in enumerate(spec.get("overrideRules") or [] if len(sources) == 1 else []):
         source, names = name_of(sources[0]), named_clusters(sources[0])
         targets = set(value_at(rule, "targetCluster.clusterNames") or [])
+        steps = value_at(rule, "overriders.plaintext") or []
         if names is not None and targets and not targets & names:
             message = (
                 f"it overrides {', '.join(sorted(targets))}, but the PropagationPolicy {source} selects only "
@@ -121,9 +119,7 @@ def override(policy: Object, scope: Scope) -> Iterator[Finding]:
             )
             remedy = "correct the name of the cluster"
             yield BAD_OVERRIDE.failed("cluster-not-placed", at / index, message, remedy, "warning")
-        elif is_divided(sources[0]) and any(
-            s["path"] == "/spec/replicas" for s in value_at(rule, "overriders.plaintext") or []
-        ):
+        elif is_divided(sources[0]) and any(step["path"] == "/spec/replicas" for step in steps):
             message = (
                 f"it fixes the replicas that the PropagationPolicy {source} divides, so that cluster takes no further "
                 "replicas when another is lost"

@@ -186,9 +186,8 @@ class Karpenter(NodeAutoscaler):
         annotated = (pod for pod in pods if annotations_of(pod).get(DO_NOT_DISRUPT) == "true")
         protected = {pool_names.get(pod["spec"].get("nodeName"), "") for pod in annotated} - {""}
         observation = f"its pods have the annotation {DO_NOT_DISRUPT}"
-        unlimited = [
-            name for name in sorted(protected & pools.keys()) if not pools[name].node_spec.get("terminationGracePeriod")
-        ]
+        readable = sorted(protected & pools.keys())
+        unlimited = [name for name in readable if not pools[name].node_spec.get("terminationGracePeriod")]
         if unlimited:
             yield Finding.failed(
                 owner,

@@ -34,11 +34,9 @@ def _problems(obj: Object) -> Iterator[AutoscalerProblem]:
     """KEDA itself scales between 0 and 1, so the autoscaler's conditions do not show that this has stopped."""
     for condition in value_at(obj, "status.conditions") or []:
         if (condition.get("type"), condition.get("status")) == ("Ready", "False"):
-            observation = (
-                f"ScaledObject {obj['metadata']['name']} is not ready: {redact_text(condition.get('message'))}"
-            )
+            message = f"ScaledObject {obj['metadata']['name']} is not ready: {redact_text(condition.get('message'))}"
             remedy = "correct its spec.triggers or their credentials"
-            yield AutoscalerProblem("scaled-object-not-ready", observation, remedy, "spec")
+            yield AutoscalerProblem("scaled-object-not-ready", message, remedy, "spec")
 
 
 KEDA = AutoscalerGenerator(

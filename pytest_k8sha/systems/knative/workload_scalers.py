@@ -16,16 +16,9 @@ def knative_minimum(workload: Workload) -> int | None:
     if "serving.knative.dev/revision" not in labels_of(workload.obj):
         return None
     annotated = {**annotations_of(workload.obj), **workload.annotations}
-    bound = (
-        annotated.get("autoscaling.knative.dev/min-scale") or annotated.get("autoscaling.knative.dev/minScale") or ""
-    )
-    return int(bound) if bound.isdecimal() else 0
+    bound = annotated.get("autoscaling.knative.dev/min-scale") or annotated.get("autoscaling.knative.dev/minScale")
+    return int(bound) if bound and bound.isdecimal() else 0
 
 
-OPERATOR = WorkloadOperator(
-    scaler=WorkloadScaler(
-        "Knative",
-        knative_minimum,
-        "set the annotation autoscaling.knative.dev/min-scale: {replicas} in the Knative Service's template",
-    )
-)
+_REMEDY = "set the annotation autoscaling.knative.dev/min-scale: {replicas} in the Knative Service's template"
+OPERATOR = WorkloadOperator(scaler=WorkloadScaler("Knative", knative_minimum, _REMEDY))

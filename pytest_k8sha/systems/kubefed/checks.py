@@ -51,9 +51,8 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
     "FLT-KFD-001",
     "KubeFed can place, override and divide every federated object as it is written",
     severity="high",
-    why=(
-        "KubeFed accepts placements and preferences that reach no cluster, or that move nothing when a cluster is lost."
-    ),
+    why="KubeFed accepts placements and preferences that reach no cluster, or that move nothing when a cluster is "
+    "lost.",
     remedy="Correct the object as the finding describes.",
     causes=[
         Cause("kubefed-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")

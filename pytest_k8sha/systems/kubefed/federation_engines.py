@@ -39,10 +39,8 @@ class KubeFed(HubEngine):
             if placement.weights and obj["kind"] == "Deployment":  # the scheduler writes placement and overrides
                 weights = {self.id_of(cluster): {"weight": weight} for cluster, weight in placement.weights.items()}
                 total = obj["spec"]["replicas"]
-                preference = {"targetKind": kind, "totalReplicas": total, "rebalance": True, "clusters": weights}
-                manifests.append(
-                    hub_object(_SCHEDULING, "ReplicaSchedulingPreference", name, self.namespace, preference)
-                )
+                spread = {"targetKind": kind, "totalReplicas": total, "rebalance": True, "clusters": weights}
+                manifests.append(hub_object(_SCHEDULING, "ReplicaSchedulingPreference", name, self.namespace, spread))
             else:
                 spec |= {"placement": self._placement(placement.clusters), "overrides": self._overrides(obj, placement)}
             manifests.append(hub_object(TYPES, kind, name, self.namespace, spec))

@@ -17,6 +17,7 @@ TYPES, SCHEDULING, PREFERENCE = "types.kubefed.io", "scheduling.kubefed.io", "Re
 SCALABLE = ("FederatedDeployment", "FederatedReplicaSet")
 NEED_SPEC = (*SCALABLE, "FederatedJob", "FederatedService", "FederatedIngress")
 KINDS = (*NEED_SPEC, "FederatedConfigMap", "FederatedNamespace")
+_FEDERATED = [(TYPES, kind) for kind in (*KINDS, "FederatedSecret")]
 RESERVED_PATHS = ("/metadata/namespace", "/metadata/name", "/metadata/generateName", "/kind")
 REPLICAS = "/spec/replicas"
 
@@ -26,14 +27,7 @@ def _preference_of(obj: Object, scope: Scope) -> Object | None:
     return preference if value_at(preference, "spec.targetKind") == obj["kind"] else None
 
 
-@lint_rule(
-    NOT_PLACED,
-    BAD_OVERRIDE,
-    BAD_DIVISION,
-    NO_FAILOVER,
-    REJECTED,
-    kinds=[*((TYPES, kind) for kind in KINDS), (TYPES, "FederatedSecret")],
-)
+@lint_rule(NOT_PLACED, BAD_OVERRIDE, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=_FEDERATED)
 def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     if obj["kind"] in NEED_SPEC and not value_at(spec, "template.spec"):
@@ -148,9 +142,8 @@ def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
             "them back"
         )
         remedy = f"remove the overrides of {REPLICAS}, and express them as weights; a standby has weight 1 against 100"
-        yield BAD_OVERRIDE.failed(
-            "replicas-overwritten", FieldPath(target, ("spec", "overrides")), message, remedy, "warning"
-        )
+        location = FieldPath(target, ("spec", "overrides"))
+        yield BAD_OVERRIDE.failed("replicas-overwritten", location, message, remedy, "warning")
 
 
 def _capacity(limits: Object, total: int) -> int:
@@ -166,9 +159,8 @@ def _division(spec: Object, at: FieldPath) -> Iterator[Finding]:
     capacity = {name: _capacity(limits, total) for name, limits in clusters.items()}
     largest, possible = max(capacity, key=capacity.__getitem__), sum(capacity.values())
     unweighted = [name for name, limits in clusters.items() if not limits.get("weight")]
-    cause = (
-        f"{', '.join(unweighted)} have no weight, and get only minReplicas" if unweighted else "maxReplicas is too low"
-    )
+    names = ", ".join(unweighted)
+    cause = f"{names} have no weight, and get only minReplicas" if unweighted else "maxReplicas is too low"
     if minimum > total:
         message = f"minReplicas add up to {minimum}, but totalReplicas is {total}"
         yield BAD_DIVISION.failed("minimum-above-total", at, message, "lower minReplicas, or raise totalReplicas")

@@ -4,15 +4,10 @@ from pathlib import Path
 
 from pytest_k8sha.rules.lint.resource_fields import ResourceFields
 
-RESOURCE_FIELDS = [
-    ResourceFields(
-        Path(__file__).with_name("fields.yaml"),
-        ("types.kubefed.io", "core.kubefed.io", "scheduling.kubefed.io"),
-        unserved={
-            "federation.k8s.io": (
-                "use the resources of a federation engine, such as a PropagationPolicy of Karmada; to test a "
-                "failover of your own, describe it in a failover plan (k8sha schema failover)"
-            )
-        },
-    )
-]
+_GROUPS = ("types.kubefed.io", "core.kubefed.io", "scheduling.kubefed.io")
+_UNSERVED = {
+    "federation.k8s.io": "use the resources of a federation engine, such as a PropagationPolicy of Karmada; to test a "
+    "failover of your own, describe it in a failover plan (k8sha schema failover)"
+}
+
+RESOURCE_FIELDS = [ResourceFields(Path(__file__).with_name("fields.yaml"), _GROUPS, unserved=_UNSERVED)]

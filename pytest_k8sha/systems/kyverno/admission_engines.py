@@ -53,10 +53,8 @@ def _negated(selector: Object) -> Object:
         {"key": key.translate(letters), "operator": "NotIn", "values": [value.translate(letters)]}
         for key, value in (selector.get("matchLabels") or {}).items()
     ]
-    expressions += [
-        {**entry, "operator": _OPPOSITES[entry["operator"]]} for entry in selector.get("matchExpressions") or []
-    ]
-    return {"matchExpressions": expressions}
+    opposites = [{**e, "operator": _OPPOSITES[e["operator"]]} for e in selector.get("matchExpressions") or []]
+    return {"matchExpressions": expressions + opposites}
 
 
 class Kyverno:

@@ -50,9 +50,8 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     policies = [obj for kind in ("AuthorizationPolicy", "ServerAuthorization") for obj in scope.objects(GROUP, kind)]
     require([*servers, *policies], "Server or authorization of Linkerd")
     for server in servers:
-        pods = [
-            pod for pod in cluster.snapshot.list("v1", "Pod", server["metadata"]["namespace"]) if not is_terminated(pod)
-        ]
+        namespace = server["metadata"]["namespace"]
+        pods = [pod for pod in cluster.snapshot.list("v1", "Pod", namespace) if not is_terminated(pod)]
         try:
             selected = policy_rules.selected_pods(server, pods)
         except ValueError:
@@ -154,9 +153,7 @@ def check_links(cluster: Cluster, judge: Judge) -> None:
 
 
 def mirror_failures(link: Object) -> Iterator[Problem]:
-    for entry in (
-        each for key in ("mirrorServices", "federatedServices") for each in value_at(link, f"status.{key}") or ()
-    ):
+    for entry in (e for key in ("mirrorServices", "federatedServices") for e in value_at(link, f"status.{key}") or ()):
         for condition in (each for each in entry.get("conditions") or () if each["status"] == "False"):
             name = f"{entry['remoteRef']['namespace']}/{entry['remoteRef']['name']}"
             message = f"Service {name} is not mirrored: {redact_text(condition['message'])}"
@@ -166,12 +163,8 @@ def mirror_failures(link: Object) -> Iterator[Problem]:
 def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool) -> None:
     source = labels_of(mirror)[SOURCE_CLUSTER]
     slices = scope.by_name("discovery.k8s.io", "EndpointSlice", mirror["metadata"]["namespace"]).values()
-    endpoints = [
-        endpoint
-        for each in slices
-        if labels_of(each).get("kubernetes.io/service-name") == name_of(mirror)
-        for endpoint in each.get("endpoints") or ()
-    ]
+    mirrored = [each for each in slices if labels_of(each).get("kubernetes.io/service-name") == name_of(mirror)]
+    endpoints = [endpoint for each in mirrored for endpoint in each.get("endpoints") or ()]
     if not is_linked:
         remedy = f"link {source} again, or remove the routes to this Service and delete it"
         problems = [Problem(f"no Link to {source} keeps it up to date", "no-link", remedy=remedy)]

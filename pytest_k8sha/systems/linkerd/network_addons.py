@@ -4,10 +4,6 @@ from pytest_k8sha.extension import NetworkAddon
 from pytest_k8sha.rules.tenancy.network.addons import MESH
 from pytest_k8sha.systems.linkerd import policy_evaluation
 
-NETWORK_ADDONS = [
-    NetworkAddon(
-        "policy.linkerd.io",
-        dict.fromkeys(("Server", "ServerAuthorization", "AuthorizationPolicy"), MESH),
-        enforcer=policy_evaluation.read,
-    )
-]
+_KINDS = dict.fromkeys(("Server", "ServerAuthorization", "AuthorizationPolicy"), MESH)
+
+NETWORK_ADDONS = [NetworkAddon("policy.linkerd.io", _KINDS, enforcer=policy_evaluation.read)]

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import yaml
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, redact_text
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
@@ -94,20 +95,14 @@ def _settings(config_map: Object) -> Settings:
     return Settings(suffix, str(policy), networks)
 
 
-def _by_namespace(objects: Iterable[Object]) -> dict[str, list[Object]]:
-    grouped: dict[str, list[Object]] = {}
-    for obj in objects:
-        grouped.setdefault(obj["metadata"]["namespace"], []).append(obj)
-    return grouped
-
-
 class Linkerd(Mesh):
     name = "Linkerd"
 
     def __init__(self, view: ClusterView, servers: Sequence[Object], settings: Settings) -> None:
         self._view, self._settings = view, settings
         kinds = ("AuthorizationPolicy", "ServerAuthorization")
-        self._authorizations = _by_namespace(obj for kind in kinds for obj in view.objects(GROUP, kind))
+        authorizations = (obj for kind in kinds for obj in view.objects(GROUP, kind))
+        self._authorizations = grouped((obj["metadata"]["namespace"], obj) for obj in authorizations)
         self._referenced: dict[tuple[str, str], dict[tuple[str, str], Object]] = {}
         self._servers: dict[str, list[Server]] = {}
         # Of several Servers for one port, the oldest applies.
@@ -193,9 +188,8 @@ class Linkerd(Mesh):
         access = spec.get("accessPolicy") or "deny"
         mistake = f"is {access}, which admits every namespace: authorize the clients that connect today, then set deny"
         rule = AllowRule(f"spec.accessPolicy of {name}", mistake)
-        steps = [
-            Step(all_of([ports, self._access(access)]), "allow", f"{name} has the accessPolicy {access}", rule=rule)
-        ]
+        why = f"{name} has the accessPolicy {access}"
+        steps = [Step(all_of([ports, self._access(access)]), "allow", why, rule=rule)]
         for obj in self._authorizations.get(server["metadata"]["namespace"], ()):
             authorize = self._server_authorization if obj["kind"] == "ServerAuthorization" else self._policy
             try:
@@ -234,9 +228,8 @@ class Linkerd(Mesh):
             elif kind == "meshtlsauthentication":
                 authentication = self._find(GROUP, "MeshTLSAuthentication", home, reference["name"])
                 spec = authentication.get("spec") or {}
-                parts.append(
-                    self._identities(spec.get("identities") or (), spec.get("identityRefs") or (), authentication)
-                )
+                patterns, references = spec.get("identities") or (), spec.get("identityRefs") or ()
+                parts.append(self._identities(patterns, references, authentication))
             elif kind == "networkauthentication":
                 spec = self._find(GROUP, "NetworkAuthentication", home, reference["name"]).get("spec") or {}
                 parts.append(_networks(spec.get("networks") or ()))
@@ -250,9 +243,8 @@ class Linkerd(Mesh):
         if kind in {"server", "namespace"}:
             return bool(kind == "namespace" or reference["name"] == name_of(server))
         route_kind = {"httproute": "HTTPRoute", "grpcroute": "GRPCRoute"}[kind]
-        route = self._find(
-            reference.get("group") or GROUP, route_kind, server["metadata"]["namespace"], reference["name"]
-        )
+        group = reference.get("group") or GROUP
+        route = self._find(group, route_kind, server["metadata"]["namespace"], reference["name"])
         parents = (route.get("spec") or {}).get("parentRefs") or ()
         is_attached = any((parent.get("kind"), parent["name"]) == ("Server", name_of(server)) for parent in parents)
         return is_attached and server["spec"].get("proxyProtocol") not in {"opaque", "TLS"}
@@ -264,9 +256,8 @@ class Linkerd(Mesh):
         return self._referenced[group, kind].get((namespace, name), {})
 
     def _identities(self, patterns: Iterable[str], references: Iterable[Object], owner: Object) -> Condition:
-        matches: list[Condition] = [
-            BySourceNamespace(partial(_identity, pattern, self._settings.identity_suffix)) for pattern in patterns
-        ]
+        suffix = self._settings.identity_suffix
+        matches: list[Condition] = [BySourceNamespace(partial(_identity, pattern, suffix)) for pattern in patterns]
         for reference in references:
             if reference["kind"].lower() == "namespace":
                 matches.append(equals("source", "namespace", reference["name"]))

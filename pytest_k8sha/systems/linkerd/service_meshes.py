@@ -65,10 +65,7 @@ class Linkerd(ServiceMesh):
 
     def split(self, service: MeshService, weights: Mapping[str, int]) -> list[Object]:
         parent = {"group": "core", "kind": "Service", "name": service.name, "port": service.port}
-        backends = [
-            {"name": f"{service.name}-{version}", "port": service.port, "weight": weight}
-            for version, weight in weights.items()
-        ]
+        backends = [{"name": f"{service.name}-{v}", "port": service.port, "weight": w} for v, w in weights.items()]
         route = _route(service, "split", parent, {"backendRefs": backends})
         return [*self.allow_all(service), *map(service.manifest, weights), route]
 
@@ -81,9 +78,8 @@ class Linkerd(ServiceMesh):
             raise NotEvaluated("the Link does not select Services for its gateway by matchLabels")
         mirror = f"{local.name}-{link['spec']['targetClusterName']}"
         backends = [{"service": local.name, "weight": 1}, {"service": mirror, "weight": 0}]
-        split = local.object(
-            "split.smi-spec.io/v1alpha2", "TrafficSplit", {"service": local.name, "backends": backends}
-        )
+        spec = {"service": local.name, "backends": backends}
+        split = local.object("split.smi-spec.io/v1alpha2", "TrafficSplit", spec)
         split["metadata"]["labels"] = {"failover.linkerd.io/controlled-by": "linkerd-failover"}
         split["metadata"]["annotations"] = {"failover.linkerd.io/primary-service": local.name}
         exported = merge(remote.manifest(), {"metadata": {"labels": labels}})

@@ -75,9 +75,8 @@ def _backend_mistakes(obj: Object, group: Sequence[Backend], scope: Scope) -> It
         message, remedy = "every backend has the weight 0, so none gets a request", "give a backend a positive weight"
         yield INEFFECTIVE_ROUTE.failed("zero-weights", group[0].at, message, remedy)
     for at, namespace, name, port, has_weight in (backend for backend in group if backend.name):
-        ports = [
-            entry["port"] for entry in value_at(scope.by_name("", "Service", namespace).get(name), "spec.ports") or ()
-        ]
+        service = scope.by_name("", "Service", namespace).get(name)
+        ports = [entry["port"] for entry in value_at(service, "spec.ports") or ()]
         if port is None and obj["kind"] == "HTTPRoute":
             yield REJECTED.failed("no-port", at, f"the backend {name} has no port", "set it to a port of the Service")
         elif has_weight and port and ports and port not in ports:
@@ -87,9 +86,7 @@ def _backend_mistakes(obj: Object, group: Sequence[Backend], scope: Scope) -> It
 
 def _profile_mistakes(profile: Object, scope: Scope) -> Iterator[Finding]:
     spec, name, at = profile.get("spec") or {}, name_of(profile), FieldPath(profile, ("spec",))
-    durations = [
-        (at / "routes" / i / "timeout", route.get("timeout")) for i, route in enumerate(spec.get("routes") or ())
-    ]
+    durations = [(at / "routes" / i / "timeout", r.get("timeout")) for i, r in enumerate(spec.get("routes") or ())]
     for location, text in (*durations, (at / "retryBudget" / "ttl", value_at(spec, "retryBudget.ttl"))):
         if text and duration(str(text)) is None:
             message = f"{redact_text(text, 'value')} is not a duration"

@@ -2,16 +2,12 @@
 
 from pytest_k8sha.extension import Lazy, ReadRule, System
 
+_RESOURCES = ["backups", "backuptargets", "nodes", "recurringjobs", "replicas", "settings", "volumes"]
+
 SYSTEM = System(
     "Longhorn",
     __name__,
-    reads=[
-        ReadRule(
-            "longhorn.io",
-            ["backups", "backuptargets", "nodes", "recurringjobs", "replicas", "settings", "volumes"],
-            ["availability"],
-        )
-    ],
+    reads=[ReadRule("longhorn.io", _RESOURCES, ["availability"])],
     namespaces=["longhorn-system"],
     provides=[
         Lazy("Check", ".checks:CHECKS"),

@@ -50,9 +50,7 @@ def _can_hold(node: Object, volume: Object) -> bool:
     return (
         condition(node, "Ready").get("status") == "True"
         and _accepts(node["spec"], node.get("status") or {}, volume["spec"].get("nodeSelector"))
-        and any(
-            _has_room(disk, disks.get(name) or {}, volume) for name, disk in (node["spec"].get("disks") or {}).items()
-        )
+        and any(_has_room(d, disks.get(name) or {}, volume) for name, d in (node["spec"].get("disks") or {}).items())
     )
 
 

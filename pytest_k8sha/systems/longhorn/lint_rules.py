@@ -89,9 +89,7 @@ def _has_settings(scope: Scope) -> bool:
 def _recurring_job(job: Object, scope: Scope) -> Iterator[Finding]:
     if value_at(job, "spec.task") not in ("backup", "backup-force-create") or not _has_settings(scope):
         return
-    texts = (
-        f"{key}: {text}" for obj in scope.objects("", "ConfigMap") for key, text in (obj.get("data") or {}).items()
-    )
+    texts = (f"{k}: {text}" for obj in scope.objects("", "ConfigMap") for k, text in (obj.get("data") or {}).items())
     has_target = any(re.search(r"backup-target: *[\"']?\w", text) for text in texts)
     if not (has_target or scope.objects("longhorn.io", "BackupTarget") or scope.objects("longhorn.io", "Setting")):
         message = "the manifests configure Longhorn without a backup target, and a backup fails without one"

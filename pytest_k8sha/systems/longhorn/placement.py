@@ -33,8 +33,7 @@ _REBALANCE = "set spec.replicaAutoBalance: best-effort, so that Longhorn builds 
     ],
 )
 def check_placement(cluster: Cluster, judge: Judge) -> None:
-    volumes = cluster.snapshot.current(API_VERSION, "Volume")
-    if not volumes:
+    if not (volumes := cluster.snapshot.current(API_VERSION, "Volume")):
         raise NotEvaluated("there is no Volume")
     hosts: dict[str, list[str]] = {}
     for spec in (replica["spec"] for replica in cluster.snapshot.current(API_VERSION, "Replica")):
@@ -59,9 +58,8 @@ def placement_problems(
     [(host, count)] = Counter(hosts).most_common(1)
     zones = {value_at(nodes.get(name), "status.zone") for name in hosts}
     tags = set(volume["spec"].get("nodeSelector") or [])
-    candidates = [
-        n for n in nodes.values() if n["spec"].get("allowScheduling") and tags <= {*(n["spec"].get("tags") or [])}
-    ]
+    schedulable = [node for node in nodes.values() if node["spec"].get("allowScheduling")]
+    candidates = [node for node in schedulable if tags <= {*(node["spec"].get("tags") or [])}]
     other_zones = sorted(filter(None, {value_at(node, "status.zone") for node in candidates} - zones))
     if count > 1:
         remedy = f"provide a node with free space for each replica, and {_REBALANCE}"

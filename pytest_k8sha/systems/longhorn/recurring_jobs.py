@@ -81,7 +81,7 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
         judge.skip("the result of the newest Backup of each volume", f"cannot list the kind Backup: {attempts}")
     for volume in volumes:
         result = _job_coverage(volume, backup_jobs, attaches=attaches)
-        backups = [j for j in backup_jobs if "backup" in j["spec"]["task"] and _runs_for(j, volume, _labels(volume))]
+        backups = [j for j in backup_jobs if "backup" in j["spec"]["task"] and _runs_for(j, volume)]
         problems = []
         if backups and (result.is_passed or result.is_inconclusive):
             # The jobs skip a detached volume, whose data does not change: an old backup may be current.
@@ -121,9 +121,8 @@ def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[
         yield Finding.inconclusive(volume, f"cannot list the kind BackupTarget: {targets}")
         return
     name = volume["spec"].get("backupTargetName") or "default"
-    by_name = {
-        t["metadata"]["name"]: t for t in targets if t["metadata"]["namespace"] == volume["metadata"]["namespace"]
-    }
+    namespace = volume["metadata"]["namespace"]
+    by_name = {t["metadata"]["name"]: t for t in targets if t["metadata"]["namespace"] == namespace}
     if name not in by_name:
         problem = "does not exist"
     elif not (by_name[name].get("spec") or {}).get("backupTargetURL"):
@@ -167,7 +166,7 @@ def _saves(job: Object) -> bool:
     return spec.get("task") in BACKUP_TASKS
 
 
-def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bool = False) -> Finding:
+def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bool) -> Finding:
     """Returns whether a job covers the volume. ``attaches`` is the value of the setting `WHILE_DETACHED`."""
     status = volume.get("status") or {}
     if (volume.get("spec") or {}).get("cloneMode") == LINKED_CLONE:
@@ -177,13 +176,12 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
     if status.get("robustness") == "faulted":
         remedy = "salvage a replica, or restore the volume from its last backup"
         return Finding.failed(volume, "it is faulted, and no job runs for it", rule=RULE, remedy=remedy, code="faulted")
-    labels = _labels(volume)
-    jobs = [job for job in backup_jobs if _runs_for(job, volume, labels)]
+    jobs = [job for job in backup_jobs if _runs_for(job, volume)]
     tasks = ", ".join(f"{job['spec']['task']} by {job['metadata']['name']}" for job in jobs)
     if jobs and status.get("state") == "detached" and not attaches:
         reason = f"{tasks}; it is detached, and Longhorn's jobs skip it: check the date of its last backup"
         return Finding.inconclusive(volume, reason)
-    listed = ", ".join(f"{name}={value}" for name, value in sorted(labels.items()))
+    listed = ", ".join(f"{name}={value}" for name, value in sorted(_labels(volume).items()))
     return Finding.that(
         bool(jobs),
         volume,
@@ -198,12 +196,11 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
 def _labels(volume: Object) -> dict[str, str]:
     """Returns the labels that assign jobs to a volume. Longhorn puts a volume without any into the group ``default``
     (``FixupRecurringJob`` in ``datastore/longhorn.go``)."""
-    labels = labels_of(volume)
-    return {k: v for k, v in labels.items() if k.startswith((JOB, GROUP))} or {f"{GROUP}default": ENABLED}
+    return {k: v for k, v in labels_of(volume).items() if k.startswith((JOB, GROUP))} or {f"{GROUP}default": ENABLED}
 
 
-def _runs_for(job: Object, volume: Object, labels: dict[str, str]) -> bool:
+def _runs_for(job: Object, volume: Object) -> bool:
     if job["metadata"]["namespace"] != volume["metadata"]["namespace"]:
         return False
     names = [JOB + job["metadata"]["name"], *(GROUP + group for group in job["spec"].get("groups") or [])]
-    return job["spec"].get("task") == SYSTEM_BACKUP or any(labels.get(name) == ENABLED for name in names)
+    return job["spec"].get("task") == SYSTEM_BACKUP or any(_labels(volume).get(name) == ENABLED for name in names)

@@ -206,9 +206,8 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
     for subject, description in problems.items():
         judge.bad(subject, seen=f"{description}, for at least {limit:g} s", code="import-out-of-sync")
     cluster_names = _names(survey, plan)
-    shared = {
-        survey.members[name].id for name in duplicates({name: member.id for name, member in survey.members.items()})
-    }
+    ids = {name: member.id for name, member in survey.members.items()}
+    shared = {ids[name] for name in duplicates(ids)}
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
             subject, listed = _Subject("ServiceImport", service, name), _listed(service_import)
@@ -219,11 +218,8 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
             if not listed:
                 judge.unsure(subject, "names no cluster, and none is known to export it")
             elif unknown:
-                judge.unsure(
-                    subject,
-                    f"names {', '.join(unknown)}, which is not the id of any cluster in this fleet: set each cluster's "
-                    "ClusterSet id under `ids` in the federation plan",
-                )
+                reason = f"names {', '.join(unknown)}, which is not the id of any cluster in this fleet"
+                judge.unsure(subject, f"{reason}: set each cluster's ClusterSet id under `ids` in the federation plan")
             elif shared & {*listed}:
                 reason = f"names {', '.join(sorted(shared & {*listed}))}, an id that several clusters share"
                 judge.unsure(subject, reason)
@@ -251,7 +247,8 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Subje
     exporting: dict[str, set[str]] = {}
     for member in survey.members.values():
         for service, export in member.exports.items():
-            if _is_valid(export):
+            conditions = (export.get("status") or {}).get("conditions") or []
+            if any(c["type"] == "Valid" and c["status"] == "True" for c in conditions):
                 exporting.setdefault(service, set()).add(member.id)
     imported = {service for member in survey.members.values() for service in member.imports}
     for service in sorted(set(exporting) - imported):
@@ -266,17 +263,11 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Subje
                 unnamed = {cluster for cluster in unnamed if names[cluster] != cluster}
             problems = [f"names {c}, which {survey.lost[names[c]]}" for c in listed if names.get(c) in survey.lost]
             reachable = [c for c in listed if names.get(c) in survey.members]
-            problems += [
-                f"names {c}, which does not export it" for c in reachable if c not in exporting.get(service, ())
-            ]
+            stale = [c for c in reachable if c not in exporting.get(service, ())]
+            problems += [f"names {c}, which does not export it" for c in stale]
             problems += [f"does not name {c}, which exports it" for c in sorted(unnamed)]
             if problems:
                 yield _Subject("ServiceImport", service, name), "; ".join(problems)
-
-
-def _is_valid(export: Object) -> bool:
-    conditions = (export.get("status") or {}).get("conditions") or []
-    return any(c["type"] == "Valid" and c["status"] == "True" for c in conditions)
 
 
 CHECKS = [check_exports, check_imports]

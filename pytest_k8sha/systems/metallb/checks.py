@@ -36,9 +36,8 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
     pools = scope.objects(GROUP, "IPAddressPool")
     require(pools, "IPAddressPool")
-    containers = [
-        c for obj in scope.objects("apps", "DaemonSet") for c in obj["spec"]["template"]["spec"]["containers"]
-    ]
+    daemon_sets = scope.objects("apps", "DaemonSet")
+    containers = [container for obj in daemon_sets for container in obj["spec"]["template"]["spec"]["containers"]]
     is_silent = not advertisements(scope) and any("metallb/speaker" in c.get("image", "") for c in containers)
     for pool in pools:
         mistakes = list(pool_mistakes(pool, scope))

@@ -33,9 +33,8 @@ def advertisements(scope: Scope) -> list[Object]:
 
 
 def _selects(advertisement: Object, pool: Object) -> bool:
-    names, selectors = (
-        value_at(advertisement, f"spec.{key}") or () for key in ("ipAddressPools", "ipAddressPoolSelectors")
-    )
+    names = value_at(advertisement, "spec.ipAddressPools") or ()
+    selectors = value_at(advertisement, "spec.ipAddressPoolSelectors") or ()
     return not (names or selectors) or name_of(pool) in names or any(selects(s, labels_of(pool)) for s in selectors)
 
 
@@ -53,9 +52,7 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
             message = f"it overlaps IPAddressPool {name_of(other)}, so MetalLB rejects the configuration"
             yield RANGES.failed("pools-overlap", at, message, "put each address into one pool")
     for node in scope.objects("", "Node"):
-        addresses = [
-            entry["address"] for entry in value_at(node, "status.addresses") or () if entry["type"] == "InternalIP"
-        ]
+        addresses = [a["address"] for a in value_at(node, "status.addresses") or () if a["type"] == "InternalIP"]
         if any(_contains(pool, address) for address in addresses):
             message = f"it contains the address of node {name_of(node)}, so MetalLB rejects the configuration"
             yield RANGES.failed("node-in-pool", at, message, "remove that address from the pool")

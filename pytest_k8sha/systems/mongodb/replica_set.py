@@ -66,13 +66,11 @@ def replication(hello: Document, config: Document, defaults: Document | None) ->
         loss_remedy = "set w=majority in the connection string of every client, and in settings.getLastErrorDefaults"
     else:
         where = "the primary" if defaults is not None and "configsvr" not in hello else "a mongos"
-        loss_remedy = (
-            f'run db.adminCommand({{setDefaultRWConcern: 1, defaultWriteConcern: {{w: "majority"}}}}) on {where}'
-        )
+        command = '{setDefaultRWConcern: 1, defaultWriteConcern: {w: "majority"}}'
+        loss_remedy = f"run db.adminCommand({command}) on {where}"
     if arbiters:
-        loss_remedy = (
-            f"replace the arbiter with a member that holds data, or one lost member stops writes; then {loss_remedy}"
-        )
+        first = "replace the arbiter with a member that holds data, or one lost member stops writes"
+        loss_remedy = f"{first}; then {loss_remedy}"
     mode = "synchronous replication" if synchronous else "asynchronous replication"
     timeout = int(settings.get("electionTimeoutMillis", 10_000))
     return Replication(

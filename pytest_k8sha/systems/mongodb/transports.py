@@ -61,11 +61,9 @@ class Transport(Protocol):
 
 def open_transport(server: Server, timeout: float) -> Transport:
     """Returns the transport that the container allows. Raises `SqlRefused` if the container cannot be examined."""
-    client, command = server.cluster.client, server.login.shell(_PRINT_LOGIN)
+    client, command, container = server.cluster.client, server.login.shell(_PRINT_LOGIN), server.container
     try:
-        done = execute(
-            client, server.pod, server.namespace, command, container=server.container, timeout=CONNECT_TIMEOUT
-        )
+        done = execute(client, server.pod, server.namespace, command, container=container, timeout=CONNECT_TIMEOUT)
     except RequestError as error:
         if isinstance(error, ApiError) and "executable file not found" in error.message:
             return Driver(server, timeout, server.login.port or PORT)

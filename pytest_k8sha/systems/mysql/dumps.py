@@ -72,9 +72,8 @@ class MysqlDatabase(RestorableDatabase):
     def table_digests(
         self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
     ) -> dict[str, Table]:
-        with MysqlClient.of(
-            server, f"{FIND_CLIENT}set -- {_SCRATCH}{BATCH}" if scratch else CONNECT, plan.takes
-        ) as sql:
+        script = f"{FIND_CLIENT}set -- {_SCRATCH}{BATCH}" if scratch else CONNECT
+        with MysqlClient.of(server, script, plan.takes) as sql:
             return read_digests(sql, plan.only_database, like or {})
 
 

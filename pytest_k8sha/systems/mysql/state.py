@@ -15,6 +15,7 @@ GROUP_SUSPICION = 5.0
 QUORUM_SIZE = 3
 """The smallest group that keeps a majority when it loses a member."""
 
+_TRUE = frozenset({"true", "yes", "on", "1"})
 _DURABLE = "set innodb_flush_log_at_trx_commit=1 and sync_binlog=1"
 
 
@@ -203,9 +204,6 @@ class State:
             outage_remedy="use Group Replication or Galera with three members, or an operator that promotes a replica",
             loss_remedy="; ".join(remedies),
         )
-
-
-_TRUE = frozenset({"true", "yes", "on", "1"})
 
 
 def _seconds(period: str) -> float | None:

@@ -2,15 +2,13 @@
 
 from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
 
+_CLUSTER_RESOURCES = ["managedclusters", "managedclustersetbindings", "placements"]
+
 SYSTEM = System(
     "Open Cluster Management",
     __name__,
     reads=[
-        ReadRule(
-            "cluster.open-cluster-management.io",
-            ["managedclusters", "managedclustersetbindings", "placements"],
-            ["failover"],
-        ),
+        ReadRule("cluster.open-cluster-management.io", _CLUSTER_RESOURCES, ["failover"]),
         ReadRule("work.open-cluster-management.io", ["manifestworkreplicasets", "manifestworks"], ["failover"]),
     ],
     provides=[

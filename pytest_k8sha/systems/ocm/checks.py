@@ -27,14 +27,10 @@ def _member(member: Object, _: Scope) -> Iterator[Problem]:
         yield Problem("the hub does not accept it", "not-accepted", remedy=remedy)
 
 
-def _placement(placement: Object, _: Scope) -> Iterator[Problem]:
-    remedy = "bind a ManagedClusterSet to its namespace, and make its predicates match enough available clusters"
-    yield from unmet(placement, "PlacementSatisfied", remedy=remedy)
-
-
+_PLACEMENT_REMEDY = "bind a ManagedClusterSet to its namespace, and make its predicates match enough available clusters"
 _STATUS_RULES = {
     (CLUSTER, "ManagedCluster"): _member,
-    (CLUSTER, "Placement"): _placement,
+    (CLUSTER, "Placement"): lambda placement, _: unmet(placement, "PlacementSatisfied", remedy=_PLACEMENT_REMEDY),
     (WORK, "ManifestWork"): lambda work, _: unmet(work, "Applied", "Available"),
     (WORK, "ManifestWorkReplicaSet"): lambda works, _: unmet(works, "PlacementVerified", "ManifestworkApplied"),
 }

@@ -29,9 +29,8 @@ def placement(obj: Object, scope: Scope) -> Iterator[Finding]:
         matches = toleration["key"] in LOST if toleration.get("key") else toleration.get("operator") == "Exists"
         if matches and toleration.get("effect", "NoSelect") == "NoSelect" and "tolerationSeconds" not in toleration:
             message = "it tolerates a lost cluster without a time limit, so no other cluster is selected in its place"
-            yield NO_FAILOVER.failed(
-                "tolerates-loss", at / "tolerations" / index, message, "set tolerationSeconds", "warning"
-            )
+            remedy = "set tolerationSeconds"
+            yield NO_FAILOVER.failed("tolerates-loss", at / "tolerations" / index, message, remedy, "warning")
 
 
 @lint_rule(REJECTED, kinds=[(CLUSTER, "ManagedClusterSetBinding")])
@@ -53,14 +52,11 @@ def work(obj: Object, _: Scope) -> Iterator[Finding]:
         return
     for index, config in enumerate(spec.get("manifestConfigs") or []):
         name, namespace = config["resourceIdentifier"]["name"], config["resourceIdentifier"].get("namespace") or "*"
-        if not any(
-            fnmatchcase(m["name"], name) and fnmatchcase(m.get("namespace", namespace), namespace) for m in metas
-        ):
+        candidates = (meta for meta in metas if fnmatchcase(meta["name"], name))
+        if not any(fnmatchcase(meta.get("namespace", namespace), namespace) for meta in candidates):
             message = f"no manifest matches the resourceIdentifier {name}, so its strategy and rules have no effect"
-            remedy = "write the name and the namespace of one of the manifests"
-            yield REJECTED.failed(
-                f"config-unmatched:{name}", at / "manifestConfigs" / index, message, remedy, "warning"
-            )
+            code, remedy = f"config-unmatched:{name}", "write the name and the namespace of one of the manifests"
+            yield REJECTED.failed(code, at / "manifestConfigs" / index, message, remedy, "warning")
 
 
 LINT_RULES = [LintRules.of(__name__)]

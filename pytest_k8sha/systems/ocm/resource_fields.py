@@ -4,9 +4,5 @@ from pathlib import Path
 
 from pytest_k8sha.rules.lint.resource_fields import ResourceFields
 
-RESOURCE_FIELDS = [
-    ResourceFields(
-        Path(__file__).with_name("fields.yaml"),
-        ("cluster.open-cluster-management.io", "work.open-cluster-management.io"),
-    )
-]
+_GROUPS = ("cluster.open-cluster-management.io", "work.open-cluster-management.io")
+RESOURCE_FIELDS = [ResourceFields(Path(__file__).with_name("fields.yaml"), _GROUPS)]

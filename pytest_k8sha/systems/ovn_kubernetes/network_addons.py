@@ -3,9 +3,6 @@
 from pytest_k8sha.extension import NetworkAddon
 from pytest_k8sha.rules.tenancy.network.addons import EGRESS_FIREWALL, FIREWALL
 
-NETWORK_ADDONS = [
-    NetworkAddon(
-        "k8s.ovn.org",
-        {"UserDefinedNetwork": FIREWALL, "ClusterUserDefinedNetwork": FIREWALL, "EgressFirewall": EGRESS_FIREWALL},
-    )
-]
+_KINDS = {"UserDefinedNetwork": FIREWALL, "ClusterUserDefinedNetwork": FIREWALL, "EgressFirewall": EGRESS_FIREWALL}
+
+NETWORK_ADDONS = [NetworkAddon("k8s.ovn.org", _KINDS)]

@@ -79,10 +79,8 @@ class PostgresDatabase(RestorableDatabase):
 
     def sql(self, member: str, database: str = "postgres", timeout: float = STATEMENT_TIMEOUT) -> Psql:
         """Returns a session with one member. The caller closes it."""
-        client, container = self.cluster.client, self.container(member)
-        return Psql(
-            client, member, self.namespace, container=container, database=database, timeout=timeout, login=self.login
-        )
+        target, container = (self.cluster.client, member, self.namespace), self.container(member)
+        return Psql(*target, container=container, database=database, timeout=timeout, login=self.login)
 
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> PostgresSession:
         return PostgresSession(self.sql(member, timeout=timeout))
@@ -146,14 +144,11 @@ class Postgres(PostgresDatabase):
         name = f"PostgreSQL {self.namespace}/{self.name}"
         return f"{name}, {CITUS} {self.citus_group}" if self.citus_group else name
 
-    @property
-    def _selector(self) -> str:
-        selector = f"{self.family.marks},{self.family.group}={self.name}"
-        return f"{selector},{CITUS}={self.citus_group}" if self.citus_group else selector
-
     def pods(self) -> list[Object]:
         """Returns its current pods, sorted by name."""
-        pods = self.cluster.resource("v1", "Pod").list(self.namespace, labels=self._selector)
+        selector = f"{self.family.marks},{self.family.group}={self.name}"
+        selector += f",{CITUS}={self.citus_group}" if self.citus_group else ""
+        pods = self.cluster.resource("v1", "Pod").list(self.namespace, labels=selector)
         return sorted(pods, key=lambda pod: str(pod["metadata"]["name"]))
 
     def other_shards(self) -> list[Object]:
@@ -215,8 +210,7 @@ class PostgresOperator:
         databases: dict[tuple[str, ...], Postgres] = {}
         for family in POSTGRES_FAMILIES:
             for pod in cluster.resource("v1", "Pod").list(labels=family.marks):
-                namespace = pod["metadata"]["namespace"]
-                labels = labels_of(pod)
+                namespace, labels = pod["metadata"]["namespace"], labels_of(pod)
                 name, citus_group = labels.get(family.group, ""), labels.get(CITUS, "")
                 if name and is_judged(namespace, namespaces):
                     server = family.container or str(pod["spec"]["containers"][0]["name"])

@@ -63,9 +63,8 @@ def _clone(server: Container, init: Container, command: Command) -> Iterator[Fin
     if len({str({**init.env[name], "name": ""}) for name in names & {*init.env}}) > 1:
         message = f"user {user} logs in with two passwords: {' and '.join(sorted(names))}"
         yield REPLICATION.failed("two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo")
-    if not script.resolve(command.option("-h", "--host")).startswith(f"{pod.name}-0.") or has_unseen_init_scripts(
-        server
-    ):
+    host = script.resolve(command.option("-h", "--host"))
+    if not host.startswith(f"{pod.name}-0.") or has_unseen_init_scripts(server):
         return
     text = f"{pod.text}\n{pod.scope.job_text}"
     is_other_user = re.fullmatch(r"[\w-]+", user) and server.value("POSTGRES_USER", "postgres") not in {user, None}

@@ -113,11 +113,8 @@ def project_id_problems(namespace: Object) -> Iterator[Problem]:
 )
 def check_namespaces(judge: Judge, cluster: Cluster) -> None:
     """Compares the namespaces with their Projects only on the cluster that has them."""
-    namespaces = [
-        namespace
-        for namespace in cluster.snapshot.current("v1", "Namespace")
-        if PROJECT in {*annotations_of(namespace), *labels_of(namespace)} and not is_being_deleted(namespace)
-    ]
+    existing = (n for n in cluster.snapshot.current("v1", "Namespace") if not is_being_deleted(n))
+    namespaces = [n for n in existing if PROJECT in {*annotations_of(n), *labels_of(n)}]
     require(namespaces, "namespace in a Rancher project")
     has_projects = any((kind.group, kind.kind) == (GROUP, "Project") for kind in cluster.kinds)
     listed = cluster.resource(API_VERSION, "Project").list(LOCAL) if has_projects else []

@@ -22,9 +22,8 @@ def _namespace(namespace: Object, _: Scope) -> Iterator[Finding]:
         return
     from pytest_k8sha.systems.rancher.checks import project_id_problems  # too slow to import for every file
 
-    at = FieldPath(
-        namespace, ("metadata", "annotations" if PROJECT in annotations_of(namespace) else "labels", PROJECT)
-    )
+    field = "annotations" if PROJECT in annotations_of(namespace) else "labels"
+    at = FieldPath(namespace, ("metadata", field, PROJECT))
     for problem in project_id_problems(namespace):
         yield HIERARCHY.failed(problem.code, at, str(problem), problem.remedy, "warning")
 
@@ -33,10 +32,8 @@ def _namespace(namespace: Object, _: Scope) -> Iterator[Finding]:
 def _member(binding: Object, _: Scope) -> Iterator[Finding]:
     project = binding.get("projectName", "")
     if "$" not in project and not all(project.partition(":")):
-        message = "Rancher rejects a projectName without its cluster"
-        yield HIERARCHY.failed(
-            "project-id-incomplete", FieldPath(binding, ("projectName",)), message, "write CLUSTER:PROJECT"
-        )
+        message, at = "Rancher rejects a projectName without its cluster", FieldPath(binding, ("projectName",))
+        yield HIERARCHY.failed("project-id-incomplete", at, message, "write CLUSTER:PROJECT")
     if sum(any(map(binding.get, fields)) for fields in _SUBJECTS) != 1:
         message = "Rancher rejects a binding unless it has exactly one user, group or service account"
         at = FieldPath(binding, ("metadata", "name"))

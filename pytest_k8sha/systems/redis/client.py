@@ -34,10 +34,8 @@ class Client(ClientSession):
     ping = "PING"
 
     def __init__(self, server: Server, timeout: float) -> None:
-        command = server.login.shell(_SCRIPT, *password_sources({}))
-        super().__init__(
-            server.cluster.client, server.pod, server.namespace, command, container=server.container, timeout=timeout
-        )
+        client, command = server.cluster.client, server.login.shell(_SCRIPT, *password_sources({}))
+        super().__init__(client, server.pod, server.namespace, command, container=server.container, timeout=timeout)
         self._mark = f'"{self._mark}'  # the client quotes strings
         self._echo = "ECHO"
         self._server = server

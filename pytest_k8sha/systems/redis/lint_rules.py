@@ -29,13 +29,9 @@ _SERVER = Server(
     config_files={r"(redis|valkey)\.conf": "pass {path} as the first argument of the server"},
     replication=r"replicaof|slaveof|cluster|sentinel|\.conf",
 )
-LINT_RULES = [
-    LintRules(
-        programs=(*REDIS, *VALKEY),
-        images=tuple(
-            Image(repositories=(name,), programs=programs, lacks=base_lacks, variables=r"\w+_VERSION", server=_SERVER)
-            for name, programs in {"redis": REDIS, "valkey/valkey": (*REDIS, *VALKEY)}.items()
-        ),
-        dumps=(Dump(programs=(REDIS[1], VALKEY[1]), output=("--rdb",), only_with_output=True, host=("-h",)),),
-    )
-]
+_IMAGES = tuple(
+    Image(repositories=(name,), programs=programs, lacks=base_lacks, variables=r"\w+_VERSION", server=_SERVER)
+    for name, programs in {"redis": REDIS, "valkey/valkey": (*REDIS, *VALKEY)}.items()
+)
+_DUMP = Dump(programs=(REDIS[1], VALKEY[1]), output=("--rdb",), only_with_output=True, host=("-h",))
+LINT_RULES = [LintRules(programs=(*REDIS, *VALKEY), images=_IMAGES, dumps=(_DUMP,))]

@@ -115,11 +115,12 @@ class RedisSession(Client):
             remedies.append(_FENCING_REMEDY)
         remedies.append(_MORE_REPLICAS_REMEDY if wait else _WAIT_REMEDY)
         node_timeout = settings.get("cluster-node-timeout")
+        fails_over = self.shard or self.optional(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[1:] not in ([], ["0"])
         return Replication(
             mode="replication with WAIT" if wait else "asynchronous replication",
             setting=", ".join(described),
             synchronous=0 < wait <= online,
-            failover=True if self.shard or self._has_sentinels() else None,
+            failover=True if fails_over else None,
             detection=int(node_timeout) / 1000 if node_timeout else None,
             outage_remedy=(
                 "run three shards or more with two replicas each, on different nodes, and lower cluster-node-timeout"
@@ -129,9 +130,6 @@ class RedisSession(Client):
             loss_remedy="; ".join(remedies),
             replaced_if_partitioned=True,
         )
-
-    def _has_sentinels(self) -> bool:
-        return self.optional(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[1:] not in ([], ["0"])
 
     def _key(self, table: str) -> str:
         return self.shard.key(table) if self.shard else table

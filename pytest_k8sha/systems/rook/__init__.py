@@ -2,14 +2,12 @@
 
 from pytest_k8sha.extension import Lazy, ReadRule, System
 
+_RESOURCES = ["cephblockpools", "cephclusters", "cephfilesystems", "cephobjectstores"]
+
 SYSTEM = System(
     "Ceph by Rook",
     __name__,
-    reads=[
-        ReadRule(
-            "ceph.rook.io", ["cephblockpools", "cephclusters", "cephfilesystems", "cephobjectstores"], ["availability"]
-        )
-    ],
+    reads=[ReadRule("ceph.rook.io", _RESOURCES, ["availability"])],
     namespaces=["rook-ceph"],
     provides=[Lazy("Check", ".checks:CHECKS"), Lazy("LintRules", ".lint_rules:LINT_RULES")],
 )

@@ -44,8 +44,7 @@ def check_ceph(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("ceph-failure-domains", "loss", "{object} {is|are} not spread over enough hosts or zones")],
 )
 def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
-    cephs = cluster.snapshot.current("ceph.rook.io/v1", "CephCluster")
-    if not cephs:
+    if not (cephs := cluster.snapshot.current("ceph.rook.io/v1", "CephCluster")):
         raise NotEvaluated("there is no CephCluster")
     for ceph in cephs:
         namespace = ceph["metadata"]["namespace"]
@@ -80,10 +79,9 @@ def _cluster_problems(cluster: Object) -> Iterator[str]:
         if count < minimum:
             yield Problem(f"{count} {name} of {minimum} required", f"few-daemons:{name}")
         if count > 1 and (spec.get(name) or {}).get("allowMultiplePerNode"):
-            remedy = (
-                f"first provide {count} nodes that can run a {name}, then set spec.{name}.allowMultiplePerNode: false"
-            )
-            message = f"spec.{name}.allowMultiplePerNode lets all {name} daemons run on one node"
+            field = f"spec.{name}.allowMultiplePerNode"
+            remedy = f"first provide {count} nodes that can run a {name}, then set {field}: false"
+            message = f"{field} lets all {name} daemons run on one node"
             yield Problem(message, f"daemons-may-share-node:{name}", remedy=remedy)
     ceph = status.get("ceph") or {}
     health_check = ((spec.get("healthCheck") or {}).get("daemonHealth") or {}).get("status") or {}

@@ -78,9 +78,8 @@ def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[
             )
             remedy = "spread the OSD pods over nodes with topologySpreadConstraints in their storageClassDeviceSet"
             yield Problem(message, f"crush-hosts-share-node{suffix}", remedy=remedy)
-    zones = Counter(
-        zone for zone, _ in {(osd.get(f"{LOCATION}zone"), osd.get(f"{LOCATION}host")) for osd in usable} if zone
-    )
+    crush_hosts = {(osd.get(f"{LOCATION}zone"), osd.get(f"{LOCATION}host")) for osd in usable}
+    zones = Counter(zone for zone, _ in crush_hosts if zone)
     if domain == "host" and len(zones) >= max(MIN_ZONES, needed) and max(zones.values()) > max(1, may_lose):
         message = (
             f"the OSDs span {len(zones)} zones, but failureDomain is host{where}, so one zone may hold enough copies "

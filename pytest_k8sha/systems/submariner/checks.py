@@ -101,9 +101,8 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
         if not peers:
             judge.unsure(_without_namespace(gateway), "it knows no other cluster; check its access to the broker")
         for peer in sorted(peers):
-            absent = (
-                "the gateway has no connection to it" if peer in endpoints else "that cluster has no active gateway"
-            )
+            is_active = peer in endpoints
+            absent = "the gateway has no connection to it" if is_active else "that cluster has no active gateway"
             connection = connections.get(peer) or {"status": "missing"}
             reason = redact_text(connection.get("statusMessage")) if peer in connections else absent
             subject = ObjectRef.for_name(f"connection to cluster {peer}")
@@ -124,11 +123,8 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
 )
 def check_settings(submariner: Object) -> Iterator[Problem]:
     spec = submariner["spec"]
-    ranges = {
-        key: AddressRange("pods", spec[key], key)
-        for key in ("clusterCIDR", "serviceCIDR", "globalCIDR")
-        if spec.get(key)
-    }
+    keys = ("clusterCIDR", "serviceCIDR", "globalCIDR")
+    ranges = {key: AddressRange("pods", spec[key], key) for key in keys if spec.get(key)}
     for key, entry in ranges.items():
         if not entry.networks and not re.search(r"[$,]", entry.value):
             yield Problem(f"{key} {entry.value!r} is not a CIDR", "invalid-range", f"spec.{key}")

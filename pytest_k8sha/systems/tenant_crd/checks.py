@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import Cause, NotEvaluated, Problem, is_being_deleted, resource_check, value_at
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema, normalized
@@ -44,10 +45,7 @@ def check_spec(tenant: Object) -> Iterator[Problem]:
         message = "allowedNamespaces restricts nothing without isolation"
         remedy = "first list every namespace that its pods exchange traffic with, then set isolation: true"
         yield Problem(message, "not-isolated", "spec.networking", remedy=remedy)
-    roles: dict[str, list[str]] = {}
-    for role, users in (spec.get("users") or {}).items():
-        for user in users:
-            roles.setdefault(user["name"], []).append(role)
+    roles = grouped((user["name"], role) for role, users in (spec.get("users") or {}).items() for user in users)
     for name in (name for name in roles if len(set(roles[name])) > 1):
         message = f"{name} has the roles {' and '.join(roles[name])}, and gets the permissions of both"
         yield Problem(message, f"several-roles:{name}", "spec.users", remedy="keep one role for each user")

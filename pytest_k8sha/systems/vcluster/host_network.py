@@ -54,9 +54,8 @@ class HostNetwork:
         if not evaluate(self.policies, self.workload, self.control_plane, "TCP", API_PORT):
             remedy = f"allow TCP {API_PORT} from the pods with {MANAGED_BY}={self.name} to the control plane"
             yield Gap("guest-api-blocked", "the guest's pods cannot reach the guest's API server", remedy)
-        if not any(
-            evaluate(self.policies, self.workload, dns, "UDP", DNS_PORT) for dns in (self.dns, self.control_plane)
-        ):
+        servers = (self.dns, self.control_plane)
+        if not any(evaluate(self.policies, self.workload, dns, "UDP", DNS_PORT) for dns in servers):
             message = f"the guest's pods cannot reach the guest's DNS server, which listens on {DNS_PORT} and not on 53"
             yield Gap("guest-dns-blocked", message, f"allow UDP and TCP {DNS_PORT} among the guest's pods")
 

@@ -165,9 +165,8 @@ def _current(root: Node) -> Iterator[Finding]:
     if scheduler and not any(switched_on(root, f"{path}.enabled") for path in ("sync.fromHost.nodes", "privateNodes")):
         message, remedy = "the scheduler needs the host's nodes", "set sync.fromHost.nodes.enabled: true"
         yield INVALID.failed("scheduler-without-nodes", _at(scheduler), message, remedy, "warning")
-    if root.text("exportKubeConfig", "secret", "name") and (
-        secrets := find(root, "exportKubeConfig.additionalSecrets")
-    ):
+    secrets = find(root, "exportKubeConfig.additionalSecrets")
+    if secrets and root.text("exportKubeConfig", "secret", "name"):
         for secret in secrets.members[:1]:
             remedy = "move exportKubeConfig.secret into this list"
             yield INVALID.failed("two-exports", _at(secret), "exportKubeConfig.secret is set too", remedy)
