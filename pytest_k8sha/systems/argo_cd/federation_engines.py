@@ -1,15 +1,10 @@
 """Argo CD as a federation engine: an ApplicationSet with an element of a list generator for each cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.git_engine import GitEngine
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement, hub_object
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.extension import Object
 
 
 class ArgoCD(GitEngine):

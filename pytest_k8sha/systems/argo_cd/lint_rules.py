@@ -1,17 +1,11 @@
 """The rules for the generators and the template of an ApplicationSet, and for what a project permits."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 GROUP = "argoproj.io"
 CLUSTER_PARAMETERS = frozenset({"name", "nameNormalized", "server", "project", "metadata", "values"})

@@ -1,13 +1,6 @@
 """The readiness rule for Argo Rollouts."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import ReadinessRule, redact_text
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.extension import Object, ReadinessRule, redact_text
 
 
 def _is_healthy(status: Object) -> tuple[bool, str] | None:

@@ -1,18 +1,12 @@
 """The rules for an installation from manifests: the ConfigMap calico-config, and Typha's Deployment."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint import network_addons
 from pytest_k8sha.rules.lint.network_addons import LOOPBACK, NEVER_READY, NO_EFFECT, REJECTED, container_of, is_cluster
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 CONFIG_MAP, TYPHA, SERVICE_KEY = "calico-config", "calico-typha", "typha_service_name"
 

@@ -1,20 +1,14 @@
 """The rules for Calico's policies: what Calico rejects, and what matches nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_network
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.cluster_wide_policies import CUTS_OFF_SYSTEM, denies_system, has_system_policy
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
 from pytest_k8sha.systems.calico.policy_evaluation import ENTITY_FIELDS, RULE_FIELDS
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 KINDS = ("NetworkPolicy", "GlobalNetworkPolicy")
 ACTIONS = ("Allow", "Deny", "Log", "Pass")

@@ -1,12 +1,9 @@
 """The rules for Calico's IP pools, in an IPPool or in the operator's Installation, and for FelixConfiguration."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.network_addons import (
     BAD_POOL,
     NO_EFFECT,
@@ -20,10 +17,6 @@ from pytest_k8sha.rules.lint.network_addons import (
 )
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind, selector_mistakes
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
-
 
 MODES = ("Never", "Always", "CrossSubnet")
 POOL_CHOICES = {"ipipMode": MODES, "vxlanMode": MODES, "natOutgoing": (True, False)}

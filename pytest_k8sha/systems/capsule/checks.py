@@ -1,16 +1,14 @@
 """Checks the Tenants, the configuration and the replications of Capsule. Read-only."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,
+    Object,
     Problem,
     condition,
     is_being_deleted,
@@ -23,9 +21,6 @@ from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.hijacking import ENFORCE
 from pytest_k8sha.systems.capsule import API_VERSION
 from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PATH, TENANT_LABELS
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 ALL_USERS = ("system:authenticated", "system:unauthenticated", "system:serviceaccounts")
 _INNERMOST_GROUP = re.compile(r"\((?:\?\w*:?)?([^()]*)\)([?*+]?)")

@@ -1,17 +1,11 @@
 """The rules of ``k8sha lint`` for the owners of a Capsule Tenant, and for the policies that it holds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.tenants import limits, peers
 from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY, WIDE_ROLE
 from pytest_k8sha.systems.capsule import GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 
 @lint_rule(limits.NOT_ENFORCED, peers.PEERS, WIDE_ROLE, HIERARCHY, kinds=[(GROUP, "Tenant")])

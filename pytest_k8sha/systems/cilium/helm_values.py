@@ -1,13 +1,10 @@
 """Applies the rules for the agents' settings to the values of Cilium's chart."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule, value_at
+from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Object, Scope, formats_in, lint_rule, value_at
 from pytest_k8sha.rules.lint.network_addons import (
     NO_EFFECT,
     NOT_REDUNDANT,
@@ -18,9 +15,6 @@ from pytest_k8sha.rules.lint.network_addons import (
     value_of,
 )
 from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, identity_mistakes
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import FieldPath, Finding, Object, Scope
 
 NAMES = {
     "auto-direct-node-routes": "autoDirectNodeRoutes",

@@ -1,18 +1,12 @@
 """Evaluates the status of each node's agent, addresses and endpoints."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_ready, is_serving
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.extension import Problem, labels_of, name_of, redact_text, value_at
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object, Scope
+from pytest_k8sha.extension import Object, Problem, Scope, labels_of, name_of, redact_text, value_at
 
 GRACE = timedelta(minutes=2)
 """The age below which a pod or an endpoint may still be starting."""

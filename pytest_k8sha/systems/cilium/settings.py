@@ -1,18 +1,12 @@
 """The rules for the settings of Cilium's agents, which come from the ConfigMap cilium-config or from Helm values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule, redact_text
+from pytest_k8sha.extension import Container, FieldPath, Finding, Object, Rule, Scope, lint_rule, redact_text
 from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Container, Finding, Object, Rule, Scope
 
 CONFIG_MAP, AGENT = "cilium-config", "cilium-agent"
 REPLACED = {

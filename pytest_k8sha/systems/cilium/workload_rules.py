@@ -1,11 +1,8 @@
 """The rules for the DaemonSet of Cilium's agents and the Deployment of its operator."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule, value_at
+from pytest_k8sha.extension import Finding, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.network_addons import (
     LOOPBACK,
     NEVER_READY,
@@ -15,9 +12,6 @@ from pytest_k8sha.rules.lint.network_addons import (
     probe_mistakes,
 )
 from pytest_k8sha.systems.cilium.settings import AGENT, settings_for
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 OPERATOR = "cilium-operator"
 HEALTH_PORT, OPERATOR_ADDRESS = "9879", "localhost:9234"

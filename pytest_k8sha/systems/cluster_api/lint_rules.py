@@ -1,20 +1,15 @@
 """The rules for the specs of Cluster API's objects, in v1beta1 and v1beta2, in manifests and on a cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import required_labels
-from pytest_k8sha.extension import LintRules, lint_rule, name_of, selects, value_at
+from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, name_of, selects, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
 from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 CLUSTER, WORKERS, HEALTH_CHECK = ((GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck"))
 CONTROL_PLANE = (CONTROL_PLANE_GROUP, "KubeadmControlPlane")

@@ -1,15 +1,9 @@
 """The problems of single config entries, by the validation in Consul's webhook and servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Problem
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.extension import Object, Problem
 
 ACTIONS = ("allow", "deny")
 METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE")

@@ -1,20 +1,15 @@
 """The rules of ``k8sha lint`` for Consul that need several objects, and for the fields of its config entries."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress
 from difflib import get_close_matches
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from pytest_k8sha.extension import FieldPath, LintRules, Rule, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Rule, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.objects import UNKNOWN
 from pytest_k8sha.systems.consul import GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 ENTRIES = Rule(
     "LNT-063",

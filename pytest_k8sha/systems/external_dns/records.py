@@ -1,19 +1,13 @@
 """The controllers of external-dns, and the records that objects ask them to publish."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
-from pytest_k8sha.extension import FieldPath, value_at
+from pytest_k8sha.extension import Container, FieldPath, Object, Scope, value_at
 from pytest_k8sha.systems.external_dns import GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Container, Object, Scope
 
 ALPHA_PREFIX, PREFIX = "external-dns.alpha.kubernetes.io/", "external-dns.kubernetes.io/"
 NEW_PREFIX_SINCE = (0, 22, 0)

@@ -1,16 +1,10 @@
 """The rules for the Kustomizations and HelmReleases of Flux."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import group_of
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 KUSTOMIZE, HELM = "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"
 _NOT_CONTENT = {"interval", "retryInterval", "timeout", "dependsOn"}

@@ -1,18 +1,12 @@
 """The rules of ``k8sha lint`` for Gatekeeper's ConstraintTemplates and their constraints. Rego is searched as text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from difflib import get_close_matches
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 TEMPLATES = "templates.gatekeeper.sh", "ConstraintTemplate"
 _KIND = "spec.crd.spec.names.kind"

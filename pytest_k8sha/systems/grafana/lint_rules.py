@@ -1,15 +1,9 @@
 """The rule of ``k8sha lint`` for the dashboards that Grafana loads from ConfigMaps."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, Rule, labels_of, lint_rule
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Rule, Scope, labels_of, lint_rule
 
 LABEL = "grafana_dashboard"
 

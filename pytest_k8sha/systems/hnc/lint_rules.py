@@ -1,17 +1,11 @@
 """The rules of ``k8sha lint`` for the objects that HNC's webhooks reject."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.tenants import limits
 from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
 from pytest_k8sha.systems.hnc import GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 
 def _singleton(obj: Object, name: str) -> Iterator[Finding]:

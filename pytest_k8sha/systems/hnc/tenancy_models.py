@@ -1,21 +1,14 @@
 """The tenancy model ``hnc``: the first namespace is the root of a tree, and the others are its subnamespaces."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from fractions import Fraction
 
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.extension import ApiError, annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.extension import ApiError, Object, Tenant, TenantOrder, annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.rules.tenancy import template
 from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP, INHERITED_FROM, SYSTEM
 from pytest_k8sha.systems.hnc.checks import QUOTA, anchor_problems, modes, quota_problems
-
-if TYPE_CHECKING:
-    from fractions import Fraction
-
-    from pytest_k8sha.extension import Object, Tenant, TenantOrder
 
 QUOTA_LABEL = f"{GROUP}/hrq"
 """The label of the ResourceQuota through which HNC counts a namespace for a hierarchical quota."""

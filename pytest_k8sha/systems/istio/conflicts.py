@@ -1,11 +1,8 @@
 """Rules for objects of Istio that compete for a host, a port or a pod."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.relations.evaluation import CLAIMED_TWICE
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.istio.mesh_objects import (
@@ -16,9 +13,6 @@ from pytest_k8sha.systems.istio.mesh_objects import (
     namespace_of,
     spec_of,
 )
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 _PLAIN_HTTP = {"HTTP", "HTTP2", "GRPC", "GRPC-WEB"}
 

@@ -1,12 +1,9 @@
 """Rules for DestinationRules and ServiceEntries."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, Rule, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Rule, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
@@ -17,9 +14,6 @@ from pytest_k8sha.systems.istio.mesh_objects import (
     namespace_of,
     spec_of,
 )
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 NO_FAILOVER = Rule(
     "LNT-033",

@@ -1,18 +1,12 @@
 """Rules for the installation of a mesh of several clusters."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, Rule, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Rule, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.destinations import STUB_DOMAIN, locality_setting
 from pytest_k8sha.systems.istio.mesh_objects import INSTALL, NETWORKING, REFUSED, namespace_of, spec_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 NOT_JOINED = Rule(
     "LNT-036",

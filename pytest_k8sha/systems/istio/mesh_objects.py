@@ -1,21 +1,16 @@
 """The lint rules of Istio, and the objects that they compare: those of the manifests, or of a cluster."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import yaml
 
-from pytest_k8sha.extension import Rule, Scope, annotations_of, name_of, value_at
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
-    from pytest_k8sha.rules.lint.containers.pods import Pod
+from pytest_k8sha.extension import Object, Rule, Scope, annotations_of, name_of, value_at
+from pytest_k8sha.rules.lint.containers.pods import Pod
 
 NETWORKING, SECURITY, INSTALL = "networking.istio.io", "security.istio.io", "install.istio.io"
 

@@ -1,19 +1,13 @@
 """The rules for the specs of Kamaji's TenantControlPlanes and DataStores, in manifests and on a cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
 from pytest_k8sha.systems.kamaji import GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 CONTROL_PLANE, DATA_STORE = (GROUP, "TenantControlPlane"), (GROUP, "DataStore")
 REPLICAS = "spec.controlPlane.deployment.replicas"

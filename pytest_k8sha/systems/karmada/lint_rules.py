@@ -1,15 +1,9 @@
 """The rules for Karmada's propagation, override and taint policies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 POLICY = "policy.karmada.io"
 PROPAGATION = ("PropagationPolicy", "ClusterPropagationPolicy")

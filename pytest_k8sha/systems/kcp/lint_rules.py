@@ -1,18 +1,12 @@
 """The rules for the specs of kcp's Workspaces and APIBindings, in manifests and on a cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, UNUSABLE, at
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 _RBAC = "rbac.authorization.k8s.io"
 _WRITING = {"*", "create", "update", "patch"}

@@ -1,13 +1,7 @@
 """Lets the linter check a ScaledObject as the autoscaler that KEDA generates from it."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
+from pytest_k8sha.extension import Object
 from pytest_k8sha.rules.lint.custom_resources import ManifestAutoscaler
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 
 def _scalers(obj: Object) -> list[Object]:

@@ -1,20 +1,14 @@
 """The rules of ``k8sha lint`` for a ClusterConfiguration: address ranges, etcd, leader election and the audit log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, Rule, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Rule, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.containers.pods import is_within
 from pytest_k8sha.rules.lint.network_rules import RANGES, range_mistakes
 from pytest_k8sha.rules.lint.relations.evaluation import amount_mistakes
 from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 CONTROL_PLANE = Rule(
     "LNT-056",

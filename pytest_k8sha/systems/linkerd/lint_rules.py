@@ -1,17 +1,11 @@
 """The rules of ``k8sha lint`` for Linkerd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule
 from pytest_k8sha.systems.linkerd import links, policy_rules, traffic_rules
 from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
 from pytest_k8sha.systems.linkerd.policy_rules import GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 
 @lint_rule(REJECTED, policy_rules.INEFFECTIVE_POLICY, kinds=[(GROUP, "Server")])

@@ -1,18 +1,13 @@
 """The mistakes in TrafficSplits, Linkerd's HTTPRoutes and ServiceProfiles."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from pytest_k8sha.clusters.kube.units import duration
-from pytest_k8sha.extension import FieldPath, lint_rule, name_of, redact_text, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
 from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 SPLIT, PROFILE, ROUTE = ("split.smi-spec.io", "TrafficSplit"), ("linkerd.io", "ServiceProfile"), (GROUP, "HTTPRoute")
 _SERVICE_HOST = re.compile(r"([^.]+)\.([^.]+)\.svc\.[^:]+(?::(\d+))?")

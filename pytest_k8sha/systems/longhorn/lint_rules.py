@@ -1,17 +1,11 @@
 """The rules of ``k8sha lint`` for Longhorn's default settings, storage classes and backup jobs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from difflib import get_close_matches
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 SETTINGS, SETTINGS_KEY = "longhorn-default-setting", "default-setting.yaml"
 REPLACED = {

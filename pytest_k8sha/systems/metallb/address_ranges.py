@@ -1,14 +1,7 @@
 """The address pools of MetalLB."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import AddressRange, RangeSource, name_of, value_at
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
-    from pytest_k8sha.rules.address_ranges import Reader
+from pytest_k8sha.extension import AddressRange, Object, RangeSource, name_of, value_at
+from pytest_k8sha.rules.address_ranges import Reader
 
 GROUP = "metallb.io"
 

@@ -1,15 +1,15 @@
 """The rules for MetalLB's pools, and for the Services that request an address from them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import (
     AddressRange,
     FieldPath,
+    Finding,
     LintRules,
+    Object,
+    Scope,
     annotations_of,
     labels_of,
     lint_rule,
@@ -21,9 +21,6 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
 from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 PREFIXES = ("metallb.io/", "metallb.universe.tf/")
 

@@ -1,19 +1,14 @@
 """Digests of collections. The server computes them, so no document leaves it. The oplog dates them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table, sample_width
 from pytest_k8sha.extension import Inconclusive, SqlRefused
 from pytest_k8sha.systems.mongodb.replica_set import seconds
 from pytest_k8sha.systems.mongodb.session import DATABASE, MongoSession
-
-if TYPE_CHECKING:
-    from pytest_k8sha.systems.mongodb.transports import Document
+from pytest_k8sha.systems.mongodb.transports import Document
 
 INTERNAL = frozenset({"admin", "config", "local", DATABASE})
 MAX_RESULTS = 50_000

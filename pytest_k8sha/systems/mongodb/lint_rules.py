@@ -1,18 +1,12 @@
 """What ``k8sha lint`` knows of MongoDB's official image, its key file, and a common sidecar."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Image, LintRules, lint_rule, value_at
+from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_rule, value_at
 from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Container, Finding
 
 PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")
 SIDECAR = "cvallance/mongo-k8s-sidecar"

@@ -1,16 +1,10 @@
 """The rules for the placements and works of Open Cluster Management."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.federation import NO_FAILOVER, NOT_PLACED, REJECTED
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 CLUSTER, WORK = "cluster.open-cluster-management.io", "work.open-cluster-management.io"
 LOST = (f"{CLUSTER}/unreachable", f"{CLUSTER}/unavailable")

@@ -1,15 +1,10 @@
 """The scripts that restore a dump of pg_dump or pg_dumpall into a scratch server."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, read_script
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.stores import Sql
+from pytest_k8sha.faults.probes.stores import Sql
 
 _SETTINGS = """SELECT name || ' = ' || quote_literal(setting) FROM pg_settings
 WHERE name IN ('shared_preload_libraries', 'max_locks_per_transaction', 'cron.database_name',

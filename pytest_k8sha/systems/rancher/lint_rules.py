@@ -1,17 +1,11 @@
 """The rules of ``k8sha lint`` for the namespaces and members of Rancher's projects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, annotations_of, labels_of, lint_rule
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, annotations_of, labels_of, lint_rule
 from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
 from pytest_k8sha.systems.rancher import GROUP
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 _SUBJECTS = (("userName", "userPrincipalName"), ("groupName", "groupPrincipalName"), ("serviceAccount",))
 

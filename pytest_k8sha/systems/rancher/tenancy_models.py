@@ -1,20 +1,13 @@
 """The tenancy model ``rancher``: a project of the cluster on which Rancher runs."""
 
-from __future__ import annotations
+from fractions import Fraction
 
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import annotations_of, labels_of, value_at
+from pytest_k8sha.extension import Object, Tenant, annotations_of, labels_of, value_at
 from pytest_k8sha.rules.tenancy import rbac_rules, template
 from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.rancher import API_VERSION, QUOTA_LABEL, SYSTEM
 from pytest_k8sha.systems.rancher.checks import LOCAL, SHARE, TOTAL, amounts
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
-
-if TYPE_CHECKING:
-    from fractions import Fraction
-
-    from pytest_k8sha.extension import Object, Tenant
 
 MEMBER = "ProjectRoleTemplateBinding"
 CREATOR = "field.cattle.io/creatorId"

@@ -35,8 +35,7 @@ class RedisDatabase(RestorableDatabase):
     def replication(self) -> Replication:
         """A partition must outlast Sentinel's timeout, which only the Sentinels know."""
         replication = super().replication()
-        sentinels = [] if self.shard or not replication.failover else self._sentinels()
-        if (milliseconds := next((int(primary["down-after-milliseconds"]) for _, primary in sentinels), None)) is None:
+        if self.shard or not replication.failover or (milliseconds := self._down_after()) is None:
             return replication
         setting = f"{replication.setting}, down-after-milliseconds {milliseconds}"
         return replace(replication, setting=setting, detection=milliseconds / 1000)
@@ -51,6 +50,9 @@ class RedisDatabase(RestorableDatabase):
             if (sentinels := int(primary["num-other-sentinels"]) + 1) < int(primary["quorum"]):
                 return f"the Sentinel in {name} knows {sentinels} Sentinels, and its quorum is {primary['quorum']}"
         return ""
+
+    def _down_after(self) -> int | None:
+        return next((int(primary["down-after-milliseconds"]) for _, primary in self._sentinels()), None)
 
     def _sentinels(self) -> Iterator[tuple[str, dict[str, str]]]:
         """Yields the pod of each Sentinel that monitors the primary, and what it knows about the primary. Sentinels run

@@ -1,16 +1,10 @@
 """What ``k8sha lint`` knows of the official images of Redis and Valkey."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Image, LintRules
+from pytest_k8sha.extension import Container, Image, LintRules
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Container
 
 REDIS, VALKEY = ("redis-server", "redis-cli"), ("valkey-server", "valkey-cli")
 

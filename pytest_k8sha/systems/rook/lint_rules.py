@@ -1,16 +1,10 @@
 """The rules of ``k8sha lint`` for the clusters, pools and storage classes of Rook."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED, STORAGE, VERSIONS
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 GROUP = "ceph.rook.io"
 OLDEST_CEPH = 19

@@ -1,18 +1,12 @@
 """The rules for the clusters of one Submariner broker."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of
 from pytest_k8sha.rules.address_ranges import NOUNS, overlaps_between
 from pytest_k8sha.rules.lint.network_rules import RANGES
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.address_ranges import FIELDS, ranges_of, routed
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 
 @lint_rule(RANGES, kinds=[(GROUP, "Cluster")])

@@ -1,16 +1,9 @@
 """How the cross-cluster trial uses Submariner: Lighthouse resolves a name to the local cluster while it has pods."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import ClusterFailover, NotEvaluated, ServiceMesh
+from pytest_k8sha.extension import ClusterFailover, MeshService, NotEvaluated, Object, ServiceMesh
 from pytest_k8sha.rules.address_ranges import cluster_reader
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.address_ranges import membership
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import MeshService, Object
 
 
 def _export(service: MeshService) -> Object:

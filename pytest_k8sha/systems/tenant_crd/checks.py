@@ -1,20 +1,14 @@
 """Checks the spec and the status of each Tenant object, in either schema. Read-only."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.extension import Cause, NotEvaluated, Problem, is_being_deleted, resource_check, value_at
+from pytest_k8sha.extension import Cause, NotEvaluated, Object, Problem, is_being_deleted, resource_check, value_at
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema, normalized
 from pytest_k8sha.suites.tenancy import controls
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 _check = partial(resource_check, api_version=API, kind=KIND, controls=controls.NAMESPACE_INTEGRITY)
 

@@ -1,22 +1,17 @@
 """The rules for vcluster's values: ``vcluster.yaml``, and the layout before 0.20."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.core.yaml_io.tree import Node
 from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Rule, Scope, formats_in, lint_rule
 from pytest_k8sha.rules.lint.engine.structure import describe_type
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.yaml_io.tree import Node
 
 INVALID = Rule(
     "LNT-090",
