@@ -9,10 +9,9 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of
-from pytest_k8sha.rules.workloads import node_affinity, node_roles
+from pytest_k8sha.rules.workloads import node_affinity, node_roles, taints
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
-from pytest_k8sha.rules.workloads.taints import admits
 
 STATUS = "cluster-autoscaler-status"
 TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
@@ -68,7 +67,8 @@ class ClusterAutoscaler(NodeAutoscaler):
             return Growth()
         spare = [group.max_size - group.size for group in self.groups if group.size]
         workers = [n for n in self.inventory.nodes if not node_roles.is_control_plane(n)]
-        accepted = [admits(node, pod.get("tolerations") or []) and node_affinity.matches(pod, node) for node in workers]
+        tolerations = pod.get("tolerations") or []
+        accepted = [taints.admits(node, tolerations) and node_affinity.matches(pod, node) for node in workers]
         # It is not known which group a node belongs to, so this must hold for every assignment.
         all_managed = sum(group.size for group in self.groups) >= len(workers)
         may_add = key == HOST and any(accepted) and spare

@@ -37,7 +37,7 @@ def is_enforced(obj: Mapping[str, Any]) -> bool:
     return not dry_run and (obj.get("spec") or {}).get("action") != "AUDIT"
 
 
-def spec_of(obj: Object) -> Object:
+def spec_of(obj: Mapping[str, Any]) -> Object:
     return obj.get("spec") or {}
 
 

@@ -18,10 +18,9 @@ from pytest_k8sha.extension import (
     is_being_deleted,
     labels_of,
 )
-from pytest_k8sha.rules.workloads import node_affinity
+from pytest_k8sha.rules.workloads import node_affinity, taints
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
-from pytest_k8sha.rules.workloads.taints import admits
 
 GROUP = "karpenter.sh"
 NODE_POOL = "karpenter.sh/nodepool"
@@ -62,7 +61,7 @@ class NodePool:
         return self._template.get("spec") or {}
 
     def is_tolerated_by(self, pod: Mapping[str, Any]) -> bool:
-        return admits({"spec": self.node_spec}, pod.get("tolerations") or [])
+        return taints.admits({"spec": self.node_spec}, pod.get("tolerations") or [])
 
     def refusal(self, pod: Mapping[str, Any]) -> str:
         """Returns why the pool cannot add a node for a pod spec, or an empty string if it can."""
