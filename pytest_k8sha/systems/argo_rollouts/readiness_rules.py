@@ -1,22 +1,14 @@
 """The readiness rule for Argo Rollouts."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import ReadinessRule, redact_text
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.extension import Object, ReadinessRule, redact_text
 
 
 def _is_healthy(status: Object) -> tuple[bool, str] | None:
     """Uses the phase, because the old pods keep a Rollout Available during an update."""
     if "phase" not in status:
         return None
-    return status[
-        "phase"
-    ] == "Healthy", f"its phase is {status['phase']} {redact_text(status.get('message', ''))}".strip()
+    description = f"its phase is {status['phase']} {redact_text(status.get('message', ''))}"
+    return status["phase"] == "Healthy", description.strip()
 
 
 READINESS_RULES = [

@@ -1,18 +1,12 @@
 """The rules for an installation from manifests: the ConfigMap calico-config, and Typha's Deployment."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint import network_addons
 from pytest_k8sha.rules.lint.network_addons import LOOPBACK, NEVER_READY, NO_EFFECT, REJECTED, container_of, is_cluster
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 CONFIG_MAP, TYPHA, SERVICE_KEY = "calico-config", "calico-typha", "typha_service_name"
 
@@ -66,16 +60,12 @@ def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
         yield NO_EFFECT.failed("typha-unused", at, message, "set it to the name of Typha's Service")
     elif name not in typha_services and (typha_services or name in services):
         message = f"the agents look for Typha behind the Service {name}, which does not lead to its pods"
-        if name not in services:
-            remedy = f"set {SERVICE_KEY} to {typha_services[0]}"
+        if name in services:
+            yield NEVER_READY.failed("typha-not-found", at, message, "correct the selector of the Service")
         else:
-            remedy = "correct the selector of the Service"
-        severity = None if name in services else network_addons.certainty(scope)
-        yield NEVER_READY.failed("typha-not-found", at, message, remedy, severity)
-    elif name in typha_services and all(
-        entry.get("name") != TYPHA for entry in services[name]["spec"].get("ports") or ()
-    ):
+            remedy = f"set {SERVICE_KEY} to {typha_services[0]}"
+            yield NEVER_READY.failed("typha-not-found", at, message, remedy, network_addons.certainty(scope))
+    elif name in typha_services and all(p.get("name") != TYPHA for p in services[name]["spec"].get("ports") or ()):
+        at = FieldPath(services[name], ("spec", "ports"))
         message = f"the agents find Typha only through a port named {TYPHA}"
-        yield NEVER_READY.failed(
-            "typha-port-name", FieldPath(services[name], ("spec", "ports")), message, "rename the port"
-        )
+        yield NEVER_READY.failed("typha-port-name", at, message, "rename the port")

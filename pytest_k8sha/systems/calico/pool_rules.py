@@ -1,12 +1,9 @@
 """The rules for Calico's IP pools, in an IPPool or in the operator's Installation, and for FelixConfiguration."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.network_addons import (
     BAD_POOL,
     NO_EFFECT,
@@ -20,10 +17,6 @@ from pytest_k8sha.rules.lint.network_addons import (
 )
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind, selector_mistakes
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
-
 
 MODES = ("Never", "Always", "CrossSubnet")
 POOL_CHOICES = {"ipipMode": MODES, "vxlanMode": MODES, "natOutgoing": (True, False)}
@@ -161,6 +154,5 @@ def felix_mistakes(felix: Object, scope: Scope) -> Iterator[Finding]:
             ports = {entry.get("port") for entry in spec[field]}
             if missing := [f"{port} ({name})" for port, name in FAILSAFE_PORTS.items() if port not in ports]:
                 message = f"it omits {' and '.join(missing)}, which a host policy can then block"
-                yield NO_ROUTES.failed(
-                    f"failsafe-missing:{field}", at / field, message, "add the ports in use", "warning"
-                )
+                remedy = "add the ports in use"
+                yield NO_ROUTES.failed(f"failsafe-missing:{field}", at / field, message, remedy, "warning")

@@ -1,11 +1,8 @@
 """The rules for the DaemonSet of Cilium's agents and the Deployment of its operator."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule, value_at
+from pytest_k8sha.extension import Finding, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.network_addons import (
     LOOPBACK,
     NEVER_READY,
@@ -15,9 +12,6 @@ from pytest_k8sha.rules.lint.network_addons import (
     probe_mistakes,
 )
 from pytest_k8sha.systems.cilium.settings import AGENT, settings_for
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 OPERATOR = "cilium-operator"
 HEALTH_PORT, OPERATOR_ADDRESS = "9879", "localhost:9234"
@@ -51,6 +45,5 @@ def operator_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     yield from deployment_mistakes(operator.pod, "wait for its CRDs")
     if (settings := settings_for(operator)) and not operator.may_define("CILIUM_OPERATOR_API_SERVE_ADDR"):
         host, _, port = settings.get("operator-api-serve-addr", OPERATOR_ADDRESS).rpartition(":")
-        yield from probe_mistakes(
-            operator, int(port) if port.isdecimal() else None, loopback=host.strip("[]") in LOOPBACK
-        )
+        is_loopback = host.strip("[]") in LOOPBACK
+        yield from probe_mistakes(operator, int(port) if port.isdecimal() else None, loopback=is_loopback)

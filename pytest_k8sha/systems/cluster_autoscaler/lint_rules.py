@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, Rule, labels_of, lint_rule, name_of, selects, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
-from pytest_k8sha.systems.cluster_autoscaler.node_groups import PRIORITIES
+from pytest_k8sha.systems.cluster_autoscaler import PRIORITIES
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
@@ -55,9 +55,8 @@ def _priorities(config_map: Object, scope: Scope) -> Iterator[Finding]:
     if PRIORITIES_KEY not in (config_map.get("data") or {}):
         message = f"the priority expander reads only the key {PRIORITIES_KEY}"
         yield IGNORED.failed("settings-not-read", at, message, f"name the key {PRIORITIES_KEY}")
-    commands = [
-        " ".join(c.argv) for pod in scope.pods for c in pod.containers if c.repository.endswith("/cluster-autoscaler")
-    ]
+    containers = (container for pod in scope.pods for container in pod.containers)
+    commands = [" ".join(c.argv) for c in containers if c.repository.endswith("/cluster-autoscaler")]
     if commands and not any(re.search(r"--expander[= ]\S*(?:priority|\$)", command) for command in commands):
         message = "Cluster Autoscaler runs without the priority expander, so it does not prefer these node groups"
         yield IGNORED.failed("expander-not-enabled", at, message, "add --expander=priority to its command", "warning")

@@ -1,16 +1,10 @@
 """The rules for the Kustomizations and HelmReleases of Flux."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import group_of
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 KUSTOMIZE, HELM = "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"
 _NOT_CONTENT = {"interval", "retryInterval", "timeout", "dependsOn"}
@@ -28,9 +22,8 @@ def release(obj: Object, scope: Scope) -> Iterator[Finding]:
         yield REJECTED.failed("invalid-kubeconfig", at / "kubeConfig", message, remedy)
     if obj["kind"] == "Kustomization" and spec.get("kubeConfig") and spec.get("sourceRef"):
         siblings = scope.by_name(KUSTOMIZE, "Kustomization", obj["metadata"]["namespace"])
-        if twin := next(
-            (n for n, other in siblings.items() if n < name_of(obj) and _content(other) == _content(obj)), ""
-        ):
+        twins = (name for name, other in siblings.items() if name < name_of(obj) and _content(other) == _content(obj))
+        if twin := next(twins, ""):
             message = f"it applies the same files to the same cluster as the Kustomization {twin}"
             remedy = "name the kubeconfig of the cluster that it is meant for"
             yield NOT_PLACED.failed("same-cluster", at / "kubeConfig", message, remedy, "warning")

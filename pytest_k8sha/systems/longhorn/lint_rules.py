@@ -1,17 +1,11 @@
 """The rules of ``k8sha lint`` for Longhorn's default settings, storage classes and backup jobs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from difflib import get_close_matches
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
 
 SETTINGS, SETTINGS_KEY = "longhorn-default-setting", "default-setting.yaml"
 REPLACED = {
@@ -89,9 +83,7 @@ def _has_settings(scope: Scope) -> bool:
 def _recurring_job(job: Object, scope: Scope) -> Iterator[Finding]:
     if value_at(job, "spec.task") not in ("backup", "backup-force-create") or not _has_settings(scope):
         return
-    texts = (
-        f"{key}: {text}" for obj in scope.objects("", "ConfigMap") for key, text in (obj.get("data") or {}).items()
-    )
+    texts = (f"{k}: {text}" for obj in scope.objects("", "ConfigMap") for k, text in (obj.get("data") or {}).items())
     has_target = any(re.search(r"backup-target: *[\"']?\w", text) for text in texts)
     if not (has_target or scope.objects("longhorn.io", "BackupTarget") or scope.objects("longhorn.io", "Setting")):
         message = "the manifests configure Longhorn without a backup target, and a backup fails without one"

@@ -1,15 +1,15 @@
 """The rules for MetalLB's pools, and for the Services that request an address from them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import (
     AddressRange,
     FieldPath,
+    Finding,
     LintRules,
+    Object,
+    Scope,
     annotations_of,
     labels_of,
     lint_rule,
@@ -22,9 +22,6 @@ from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
 from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object, Scope
-
 PREFIXES = ("metallb.io/", "metallb.universe.tf/")
 
 
@@ -33,9 +30,8 @@ def advertisements(scope: Scope) -> list[Object]:
 
 
 def _selects(advertisement: Object, pool: Object) -> bool:
-    names, selectors = (
-        value_at(advertisement, f"spec.{key}") or () for key in ("ipAddressPools", "ipAddressPoolSelectors")
-    )
+    names = value_at(advertisement, "spec.ipAddressPools") or ()
+    selectors = value_at(advertisement, "spec.ipAddressPoolSelectors") or ()
     return not (names or selectors) or name_of(pool) in names or any(selects(s, labels_of(pool)) for s in selectors)
 
 
@@ -53,9 +49,7 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
             message = f"it overlaps IPAddressPool {name_of(other)}, so MetalLB rejects the configuration"
             yield RANGES.failed("pools-overlap", at, message, "put each address into one pool")
     for node in scope.objects("", "Node"):
-        addresses = [
-            entry["address"] for entry in value_at(node, "status.addresses") or () if entry["type"] == "InternalIP"
-        ]
+        addresses = [a["address"] for a in value_at(node, "status.addresses") or () if a["type"] == "InternalIP"]
         if any(_contains(pool, address) for address in addresses):
             message = f"it contains the address of node {name_of(node)}, so MetalLB rejects the configuration"
             yield RANGES.failed("node-in-pool", at, message, "remove that address from the pool")

@@ -1,16 +1,10 @@
 """What ``k8sha lint`` knows of the official images of Redis and Valkey."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Image, LintRules
+from pytest_k8sha.extension import Container, Image, LintRules
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Container
 
 REDIS, VALKEY = ("redis-server", "redis-cli"), ("valkey-server", "valkey-cli")
 
@@ -29,13 +23,9 @@ _SERVER = Server(
     config_files={r"(redis|valkey)\.conf": "pass {path} as the first argument of the server"},
     replication=r"replicaof|slaveof|cluster|sentinel|\.conf",
 )
-LINT_RULES = [
-    LintRules(
-        programs=(*REDIS, *VALKEY),
-        images=tuple(
-            Image(repositories=(name,), programs=programs, lacks=base_lacks, variables=r"\w+_VERSION", server=_SERVER)
-            for name, programs in {"redis": REDIS, "valkey/valkey": (*REDIS, *VALKEY)}.items()
-        ),
-        dumps=(Dump(programs=(REDIS[1], VALKEY[1]), output=("--rdb",), only_with_output=True, host=("-h",)),),
-    )
-]
+_IMAGES = tuple(
+    Image(repositories=(name,), programs=programs, lacks=base_lacks, variables=r"\w+_VERSION", server=_SERVER)
+    for name, programs in {"redis": REDIS, "valkey/valkey": (*REDIS, *VALKEY)}.items()
+)
+_DUMP = Dump(programs=(REDIS[1], VALKEY[1]), output=("--rdb",), only_with_output=True, host=("-h",))
+LINT_RULES = [LintRules(programs=(*REDIS, *VALKEY), images=_IMAGES, dumps=(_DUMP,))]

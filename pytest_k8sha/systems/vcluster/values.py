@@ -1,23 +1,17 @@
 """The rules for vcluster's values: ``vcluster.yaml``, and the layout before 0.20."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.extension import FieldPath, Rule
+from pytest_k8sha.core.yaml_io.tree import Node
+from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Rule, Scope, formats_in, lint_rule
 from pytest_k8sha.rules.lint.engine.structure import describe_type
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.extension import Finding
 
 INVALID = Rule(
     "LNT-090",
@@ -166,9 +160,8 @@ def _current(root: Node) -> Iterator[Finding]:
     if scheduler and not any(switched_on(root, f"{path}.enabled") for path in ("sync.fromHost.nodes", "privateNodes")):
         message, remedy = "the scheduler needs the host's nodes", "set sync.fromHost.nodes.enabled: true"
         yield INVALID.failed("scheduler-without-nodes", _at(scheduler), message, remedy, "warning")
-    if root.text("exportKubeConfig", "secret", "name") and (
-        secrets := find(root, "exportKubeConfig.additionalSecrets")
-    ):
+    secrets = find(root, "exportKubeConfig.additionalSecrets")
+    if secrets and root.text("exportKubeConfig", "secret", "name"):
         for secret in secrets.members[:1]:
             remedy = "move exportKubeConfig.secret into this list"
             yield INVALID.failed("two-exports", _at(secret), "exportKubeConfig.secret is set too", remedy)
@@ -222,3 +215,15 @@ def host_access(root: Node) -> Iterator[Finding]:
             remedy = f"unless the administrator is trusted, set {node.field}: false once no workload depends on it"
             code = f"host-access:{paths.split()[0].removesuffix('.enabled').rpartition('.')[2]}"
             yield NOT_CONFINED.failed(code, _at(node), f"the guest's administrator can {ability}", remedy)
+
+
+_VALUES = ConfigFormat(are_in, invalid=INVALID, name="the values of vcluster")
+
+
+@lint_rule(INVALID, NOT_CONFINED, files=_VALUES)
+def _file_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
+    if at.node and recognizes(at.node):
+        yield from mistakes(at.node)
+
+
+CONFIG_FORMATS = formats_in(__name__)
