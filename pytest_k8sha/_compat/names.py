@@ -508,9 +508,14 @@ NAMES = {
         "OFTEN": "MIN_SCHEDULE_INTERVAL",
         "wanted": "plans_to_check",
     },
-    "suites.restore.dumps": {"BESIDE": "MAX_PARALLEL", "NOTHING": "EMPTY_GZIP_BYTES", "weigh": "check_newest_dump"},
+    "suites.restore.dumps": {
+        "BESIDE": "MAX_PARALLEL",
+        "NOTHING": "EMPTY_GZIP_BYTES",
+        "weigh": "check_newest_dump",
+        "Object": "clusters.kube.resources:Object",
+        "LEFT": "JOB_TTL",
+    },
     "suites.restore.manifests": {"Subject": "BackupInspection"},
-    "suites.restore.rerun": {"Object": "clusters.kube.resources:Object", "LEFT": "JOB_TTL"},
     "suites.restore.volumes": {
         "Object": "clusters.kube.resources:Object",
         "API": "systems.csi_snapshots.snapshots:API",

@@ -85,7 +85,7 @@ drain = order("killed", "drain", nodes={{"names": [node]}}, blastRadius="100%", 
 with StateRecorder(cluster) as film, RolloutManager(cluster, [web], seconds=300) as updates:
     updates.restart(film)
     with Experiment(cluster, drain, NodesEngine(cluster, partly=True), within=updates._lock).running():
-        with node_loss._OutOfServiceTaint(cluster, SimpleNamespace(node=node)):
+        with node_loss._tainted_out_of_service(cluster, SimpleNamespace(node=node)):
             undo.begin(cluster, "the data of web", way=mark)
             print("all made", flush=True)
             signal.pause()

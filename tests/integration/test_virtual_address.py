@@ -18,7 +18,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
 from pytest_k8sha.reports import load
 from pytest_k8sha.rules import mutants
-from pytest_k8sha.suites.availability.balancer_hosts import BalancerHosts
+from pytest_k8sha.suites.availability.virtual_address import BalancerHosts
 from pytest_k8sha.systems import keepalived
 from tests import detection
 from tests.integration import balancer_rig

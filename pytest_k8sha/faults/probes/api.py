@@ -108,13 +108,10 @@ class ApiTarget(Target):
                 objects.create({"metadata": {"name": name}, "data": {}}, namespace)
             yield {**config, "objects": names, "namespace": namespace}
         finally:
-            self._clean(namespace, names)
-
-    def _clean(self, namespace: str, names: list[str]) -> None:
-        """Deletes the probe's objects. Any that remain carry the run's label and are deleted with the run."""
-        with suppress(K8shaError):  # the cluster may be down, which is what the probe measures
-            if not self.namespace:
-                self.cluster.delete_namespace(namespace, wait=False)
-                return
-            for name in names:
-                self.cluster.resource("v1", "ConfigMap").delete(name, namespace)
+            # Objects that remain carry the run's label and are deleted with the run.
+            with suppress(K8shaError):  # the cluster may be down, which is what the probe measures
+                if self.namespace:
+                    for name in names:
+                        objects.delete(name, namespace)
+                else:
+                    cluster.delete_namespace(namespace, wait=False)

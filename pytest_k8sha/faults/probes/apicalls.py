@@ -72,23 +72,21 @@ class Calls:
 
     async def ask(self, nonce: str) -> Result:
         self._turn += 1
-        call: tuple[Any, ...] = (self._write, nonce, self._turn) if self._config["objects"] else (self._read,)
-        if self._config["rehearsal"]:
-            call = (self._rehearse, nonce)
-        return await asyncio.get_running_loop().run_in_executor(self._threads, self._classified, *call)
+        return await asyncio.get_running_loop().run_in_executor(self._threads, self._call, nonce, self._turn)
 
-    def _classified(self, call: Any, *args: Any) -> Result:
+    def _call(self, nonce: str, turn: int) -> Result:
         try:
-            result: Result = call(*args)
+            if self._config["rehearsal"]:
+                return self._rehearse(nonce)
+            return self._write(nonce, turn) if self._config["objects"] else self._read()
         except TransportError as error:
-            result = Result(_KINDS.get(error.kind, Outcome.ERROR), detail=str(error)[:200])
+            return Result(_KINDS.get(error.kind, Outcome.ERROR), detail=str(error)[:200])
         except EnvironmentFailure as error:  # no credentials, so nothing was sent
-            result = Result(Outcome.MISSED, detail=str(error)[:200])
+            return Result(Outcome.MISSED, detail=str(error)[:200])
         except ApiError as error:
             # 401 is about the login, not the service. Many missed samples do not pass either.
             outcome = Outcome.MISSED if error.status == 401 else Outcome.ERROR
-            result = Result(outcome, detail=f"HTTP {error.status} {error.reason}: {error.message}"[:200])
-        return result
+            return Result(outcome, detail=f"HTTP {error.status} {error.reason}: {error.message}"[:200])
 
     def _read(self) -> Result:
         response = self._request("GET", "/api/v1/namespaces/kube-system")

@@ -19,10 +19,10 @@ from pytest_k8sha.core.errors import Inconclusive, StartFailed, UsageError, Wait
 from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually, wait_at_most
+from pytest_k8sha.faults.probes import summary
 from pytest_k8sha.faults.probes.objective import FASTEST, Objective
-from pytest_k8sha.faults.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage
+from pytest_k8sha.faults.probes.outage import MIN_REQUESTS, STEADY_COUNT, STEADY_SECONDS, WINDOW, Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample, SampleFile, completed
-from pytest_k8sha.faults.probes.steady_errors import MIN_REQUESTS, WINDOW
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.windows import blind
 
@@ -121,9 +121,9 @@ class Probe:
 
     def __enter__(self) -> Self:
         with self._stack as stack:
-            self._start(stack)
+            file = self._start(stack)
             if self._settle > 0:
-                self._await_success()
+                self._await_success(file)
             self.began = self.began or clock.now()
             self.started = clock.wall().isoformat(timespec="milliseconds")
             self._stack = stack.pop_all()
@@ -229,12 +229,10 @@ class Probe:
 
         Raises `UsageError` if the probe has no objective.
         """
-        from pytest_k8sha.faults.probes.summary import judge as by
-
         subject = subject or ObjectRef.for_name(self.target.name)
-        by(self, self.outage(), judge, str(subject), name=name, about=about or ref_of(subject))
+        summary.judge(self, self.outage(), judge, str(subject), name=name, about=about or ref_of(subject))
 
-    def _start(self, stack: ExitStack) -> None:
+    def _start(self, stack: ExitStack) -> SampleFile:
         config = stack.enter_context(self.target.opened(self.rate))
         folder = stack.enter_context(temporary.folder())
         path = self.path or folder / "samples.jsonl"
@@ -244,11 +242,11 @@ class Probe:
         target = {**config, "timeout": self.timeout, "private": str(folder)}
         order = {"target": target, "rate": self.rate, "timeout": self.timeout, "samples": str(path)}
         config_file.write_text(json.dumps(order))
-        self._file = SampleFile(path, self.target.parse)
+        self._file = file = SampleFile(path, self.target.parse)
         entry = self._journal.intent("process", place=str(folder), role="probe") if self._journal else 0
         read_end, self._pipe = os.pipe()
         try:
-            self._program = processes.start(
+            self._program = program = processes.start(
                 [sys.executable, "-m", "pytest_k8sha.faults.probes.sender", config_file, str(read_end)],
                 log=log,
                 detached=True,  # Ctrl-C goes to the test only; the pipe closes when the parent exits
@@ -256,28 +254,25 @@ class Probe:
             )
         finally:
             os.close(read_end)
-        stack.callback(self._end, entry, log)
+        stack.callback(self._end, program, file, entry, log)
         if self._journal:
-            self._journal.made(entry, pid=self._program.pid, created=self._program.id.created)
-        self._await_first(log)
+            self._journal.made(entry, pid=program.pid, created=program.id.created)
 
-    def _await_first(self, log: Path) -> None:
-        def first() -> bool:
-            if self._program is not None and self._program.code is not None:
+        def has_sent() -> bool:
+            if program.code is not None:
                 problem = f"the probe of {self.target.name} exited at startup"
                 raise StartFailed(problem, logs={log: log.read_text()[-2000:]})
-            assert self._file is not None  # noqa: S101 - set when it was started
-            self._file.more()
-            return bool(self._file.head)
+            file.more()
+            return bool(file.head)
 
         condition = f"the probe of {self.target.name} sends its first request"
-        eventually(first, what=condition, timeout=START_DEADLINE, interval=0.02)
+        eventually(has_sent, what=condition, timeout=START_DEADLINE, interval=0.02)
+        return file
 
-    def _await_success(self) -> None:
+    def _await_success(self, file: SampleFile) -> None:
         def success() -> float:
-            assert self._file is not None  # noqa: S101 - as above
-            self._file.more()
-            return min((s.sent for s in self._file.samples if s.ok), default=0.0)
+            file.more()
+            return min((s.sent for s in file.samples if s.ok), default=0.0)
 
         try:
             self.began = eventually(success, timeout=self._settle, interval=0.02, describe=lambda _: self._last())
@@ -293,28 +288,27 @@ class Probe:
         last = done[-1]
         return f"last seen: {last.outcome}{f' ({last.detail})' if last.detail else ''}"
 
-    def _end(self, entry: int, log: Path) -> None:
+    def _end(self, program: processes.Program, file: SampleFile, entry: int, log: Path) -> None:
         """Stops the process, waits for requests in flight, and reads the remaining samples."""
-        assert self._program is not None  # noqa: S101 - only called when it was started
-        assert self._file is not None  # noqa: S101 - as above
-        with ExitStack() as stack:
-            stack.callback(os.close, self._pipe)
-            ending = "died"
-            if self._program.code is None:
+        ending = "died"
+        try:
+            if program.code is None:
                 self.halt()
-                if self._program.wait(self.timeout + STOP_DEADLINE) is None:
-                    self._program.end(grace=1.0)
+                if program.wait(self.timeout + STOP_DEADLINE) is None:
+                    program.end(grace=1.0)
                     ending = f"did not stop within {STOP_DEADLINE:g} s"
-        self._file.more()
-        if not self._file.end:
-            last = max((s.done for s in self._file.samples), default=0.0)
+        finally:
+            os.close(self._pipe)
+        file.more()
+        if not file.end:
+            last = max((s.done for s in file.samples), default=0.0)
             last_line = log.read_text(errors="replace").strip().splitlines()[-1:] if log.exists() else []
-            why = "; ".join([f"exit code {self._program.code}", *last_line])
+            why = "; ".join([f"exit code {program.code}", *last_line])
             since = max(0.0, last - self.began)
             self._broken = f"the probe's process {ending} ({why}); nothing is known from {since:.1f} s on"
         self._program = None
-        if self._file.path.exists():
-            self.digest = self._file.digest()
+        if file.path.exists():
+            self.digest = file.digest()
         if self._journal and entry:
             self._journal.gone([entry])
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.faults.probes.transition import lost_node_tolerations
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -14,27 +15,23 @@ IMAGE = "registry.k8s.io/pause:3.10"
 LABEL = "k8sha-canary"
 PLACED = 60.0
 """Seconds for its pod to be created, scheduled and ready, even by controllers that have just taken over."""
-_LOST = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 
 
 def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, Any]:
     """Returns a one-pod Deployment that every Pod Security level admits. The pod prefers the node ``near``, and is
     evicted from a lost node after ``toleration`` seconds."""
+    container = {
+        "name": "pause",
+        "image": IMAGE,
+        "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "32Mi"}},
+        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+    }
     spec: dict[str, Any] = {
         "automountServiceAccountToken": False,
         "terminationGracePeriodSeconds": 1,
         "securityContext": {"runAsNonRoot": True, "runAsUser": 65535, "seccompProfile": {"type": "RuntimeDefault"}},
-        "tolerations": [
-            {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": toleration} for key in _LOST
-        ],
-        "containers": [
-            {
-                "name": "pause",
-                "image": IMAGE,
-                "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "32Mi"}},
-                "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
-            }
-        ],
+        "tolerations": lost_node_tolerations(toleration),
+        "containers": [container],
     }
     if near:
         host = {"key": "kubernetes.io/hostname", "operator": "In", "values": [near]}
@@ -53,7 +50,6 @@ def pods(cluster: Cluster, namespace: str, name: str) -> list[dict[str, Any]]:
 def placed(cluster: Cluster, namespace: str, name: str, *, near: str = "", timeout: float = PLACED) -> str:
     """Creates a canary and returns the node of its ready pod. Raises `WaitTimeout` and `ApiError`."""
     cluster.resource("apps/v1", "Deployment").create(deployment(name, near=near), namespace)
-
     what = f"the canary {name} is placed and ready"
     ready = helper_pods.wait_for_selected(
         cluster, [namespace], f"{LABEL}={name}", count=1, what=what, timeout=timeout, interval=0.05

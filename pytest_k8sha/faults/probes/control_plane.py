@@ -8,20 +8,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import apiservers
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
 from pytest_k8sha.clusters.providers.local.layout import CLOSED_PORT
 from pytest_k8sha.core import clock as _clock
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.addresses import join_host_port
-from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, TransportError, WaitTimeout
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, TransportError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
@@ -104,14 +104,11 @@ def endpoints(cluster: Cluster) -> list[Endpoint]:
     started.
     """
 
-    def missing() -> int:
+    def are_listed() -> bool:
         now = server_time(cluster)
-        return len([lease for lease in identity_leases(cluster) if is_fresh(lease, now)]) - len(_listed(cluster))
+        return sum(is_fresh(lease, now) for lease in identity_leases(cluster)) <= len(_listed(cluster))
 
-    with suppress(WaitTimeout):
-        eventually(
-            missing, what="API servers are listed", timeout=LISTING_TIMEOUT, interval=0.5, accept=lambda n: n <= 0
-        )
+    wait_at_most(are_listed, goal="API servers are listed", timeout=LISTING_TIMEOUT, interval=0.5)
     return _listed(cluster)
 
 
@@ -146,7 +143,6 @@ def require_real_addresses(servers: Sequence[Endpoint]) -> None:
 
 
 def addresses(servers: Sequence[Endpoint]) -> str:
-    """Returns the advertised addresses for a message."""
     return ", ".join(f"{server.address}:{server.port}" for server in servers) or "no address is listed"
 
 
@@ -193,9 +189,9 @@ def judge_health(
     """
     rule = "each API server that the cluster advertises answers, and each of its health checks passes"
     for path, essential in ESSENTIAL.items():
-        expected = {name for e in servers for name in _names(responses[e.address, path])} | essential
-        for endpoint in servers:
-            answer = responses[endpoint.address, path]
+        replies = [responses[endpoint.address, path] for endpoint in servers]
+        expected = {name for answer in replies if isinstance(answer, Health) for name in answer.said} | essential
+        for endpoint, answer in zip(servers, replies, strict=True):
             name = f"{endpoint} {path}"
             if isinstance(answer, RequestError):
                 remedy = "check the kube-apiserver of that member, or remove the endpoint from default/kubernetes"
@@ -217,10 +213,6 @@ def judge_health(
                 about=endpoint,
                 code="health-check-failed:" + ",".join(sorted({*answer.failed, *answer.excluded, *absent})),
             )
-
-
-def _names(answer: Health | RequestError) -> set[str]:
-    return set(answer.said) if isinstance(answer, Health) else set()
 
 
 MIN_MEMBERS = 3
@@ -245,9 +237,6 @@ def judge_number(servers: list[Endpoint]) -> Iterator[Finding]:
 def reachable(responses: Mapping[tuple[str, str], Health | RequestError]) -> bool:
     """Returns whether any API server responded at its own address. If none did, this machine cannot reach them."""
     return any(not isinstance(answer, TransportError) for answer in responses.values())
-
-
-# --- Leases ------------------------------------------------------------------------------------------------------
 
 
 def server_time(cluster: Cluster) -> float:
@@ -333,13 +322,11 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
     listed = {endpoint.address for endpoint in servers}
     for lease in fresh:
         if paired and _peer(lease) not in listed:
-            yield Finding.failed(
-                ObjectRef.for_name(f"API server {_peer(lease)}"),
-                f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it",
-                rule="every running API server is an endpoint of default/kubernetes",
-                remedy="check its log for the endpoint reconciler (--endpoint-reconciler-type, --advertise-address)",
-                code="lease-without-endpoint",
-            )
+            server = ObjectRef.for_name(f"API server {_peer(lease)}")
+            observation = f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it"
+            rule = "every running API server is an endpoint of default/kubernetes"
+            remedy = "check its log for the endpoint reconciler (--endpoint-reconciler-type, --advertise-address)"
+            yield Finding.failed(server, observation, rule=rule, remedy=remedy, code="lease-without-endpoint")
     if not paired and len(fresh) != len(servers):
         yield Finding.failed(
             "API servers",
@@ -353,16 +340,13 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
 
 
 def _host(lease: Mapping[str, Any]) -> str:
-    host = (lease["metadata"].get("labels") or {}).get("kubernetes.io/hostname")
+    host = labels_of(lease).get("kubernetes.io/hostname")
     return f" by {host}" if host else ""
 
 
 def _peer(lease: Mapping[str, Any]) -> str:
-    address = (lease["metadata"].get("annotations") or {}).get(PEER, "")
-    return str(address).rpartition(":")[0].strip("[]")
+    return annotations_of(lease).get(PEER, "").rpartition(":")[0].strip("[]")
 
-
-# --- leaders -----------------------------------------------------------------------------------------------------
 
 LEADERS = ("kube-scheduler", "kube-controller-manager")
 LEASE_SECONDS = 15

@@ -49,7 +49,6 @@ def choose_zone(inventory: Inventory, *, but: Collection[str] = ()) -> Place:
 
 
 def control_planes(nodes: Iterable[Object]) -> set[str]:
-    """Returns the names of the control plane nodes."""
     return {n["metadata"]["name"] for n in nodes if node_roles.is_control_plane(n)}
 
 

@@ -31,8 +31,7 @@ class Line(asyncio.Protocol):
         return not (self._ended or self._waiting)
 
     def ask(self, request: bytes) -> asyncio.Future[bytes]:
-        """Sends a request and returns a future of the response. Raises ConnectionResetError if the connection has
-        closed."""
+        """Returns a future of the response. Raises ConnectionResetError if the connection has closed."""
         if self._ended or self._transport is None:
             raise ConnectionResetError(ENDED)
         response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()

@@ -26,11 +26,11 @@ from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.safety.jsonl import Lines
 from pytest_k8sha.faults.probes import sample
+from pytest_k8sha.faults.probes.loss import Loss, Reading, compare
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.interval import Interval
-    from pytest_k8sha.faults.probes.loss import Loss, Reading
 
 FIRST = "0" * 64
 """The previous hash of a writer's first payload."""
@@ -124,8 +124,6 @@ class Ledger:
 
         Raises `Inconclusive` if no write was acknowledged, since nothing could be lost.
         """
-        from pytest_k8sha.faults.probes.loss import compare
-
         return compare(self, read, earlier, inject)
 
     def close(self) -> None:

@@ -6,11 +6,13 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
+from itertools import takewhile
 from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import within
@@ -85,19 +87,11 @@ class Loss:
             key=lambda a: (a.settled or 0.0, a.seq),
         )
         missing = {*self.lost, *self.corrupt}
-        last: float | None = None
-        first: float | None = None
-        latest = -inf
-        for attempt in acknowledged:
-            assert attempt.settled is not None  # noqa: S101 - those without were left out
-            if attempt.seq in missing:
-                first = attempt.settled if first is None else first
-                latest = max(latest, attempt.settled)
-            elif first is None:
-                last = attempt.invoked if last is None else max(last, attempt.invoked)
-        start, end = max(inject.lo, latest), max(inject.hi, latest)
-        lo = 0.0 if first is None else max(0.0, start - first)
-        hi = inf if last is None else max(0.0, end - last)
+        lost_at = [a.settled or 0.0 for a in acknowledged if a.seq in missing]
+        intact = [a.invoked for a in takewhile(lambda a: a.seq not in missing, acknowledged)]
+        start, end = max([inject.lo, *lost_at]), max([inject.hi, *lost_at])
+        lo = max(0.0, start - lost_at[0]) if lost_at else 0.0
+        hi = max(0.0, end - max(intact)) if intact else inf
         return Interval(min(lo, hi), hi)
 
     def __str__(self) -> str:
@@ -136,19 +130,16 @@ def compare(
         raise Inconclusive(
             f"no write of the ledger {ledger.path} was acknowledged ({len(attempts)} attempted), so none can be lost"
         )
-    stored: Counter[int] = Counter()
-    corrupt: set[int] = set()
-    unnumbered = 0
-    for record in read:
-        if record.seq is None:
-            unnumbered += 1
-            continue
-        stored[record.seq] += 1
-        attempt = attempts.get(record.seq)
-        if attempt and sha256(record.payload).hexdigest() != attempt.payload_hash:
-            corrupt.add(record.seq)
+    records = list(read)
+    hashes = [(record.seq, sha256(record.payload).hexdigest()) for record in records if record.seq is not None]
+    stored = Counter(seq for seq, _ in hashes)
+    corrupt = {seq for seq, digest in hashes if seq in attempts and digest != attempts[seq].payload_hash}
     lost = acknowledged - set(stored)
     survivors = acknowledged - lost - corrupt
+    stale: set[int] = set()
+    for reading in earlier:
+        due = {seq for seq in survivors if (attempts[seq].settled or inf) < reading.began}
+        stale |= due - {record.seq for record in reading.records}
     # A lost write is a hole if a surviving write began after it was acknowledged. With concurrent writers, sequence
     # numbers alone do not show which came first.
     end = inf if inject is None else inject.lo
@@ -164,21 +155,11 @@ def compare(
         contradicted=sorted(s for s in stored if s in attempts and attempts[s].outcome is Outcome.FAIL),
         duplicate=sorted(seq for seq, times in stored.items() if times > 1),
         corrupt=sorted(corrupt),
-        strangers=unnumbered,
-        stale=sorted(_stale(attempts, survivors, earlier)),
+        strangers=len(records) - len(hashes),
+        stale=sorted(stale),
         holes=sorted(seq for seq in lost if (attempts[seq].settled or inf) <= latest),
         attempts=attempts,
     )
-
-
-def _stale(attempts: dict[int, Attempt], survivors: set[int], earlier: Sequence[Reading]) -> set[int]:
-    """Returns the surviving writes that an earlier read should have returned but did not."""
-    late: set[int] = set()
-    for reading in earlier:
-        shown = {record.seq for record in reading.records}
-        due = {seq for seq in survivors if (attempts[seq].settled or inf) < reading.began}
-        late |= due - shown
-    return late
 
 
 def judged(judge: Judge, loss: Loss, inject: Interval, most: float, *, remedy: str = "") -> None:
@@ -194,12 +175,6 @@ def unaltered(judge: Judge, loss: Loss) -> None:
     judge.measure("writes lost", len(loss.lost), "writes")
     if loss.bound is not None:
         judge.measure(f"share of writes that may be lost ({CONFIDENCE})", loss.bound, "", 0.0, loss.bound)
-    judge.that(
-        not loss.altered,
-        "what came back",
-        seen=str(loss),
-        remedy="a rollback to an earlier state cannot explain this: compare the copies of the data",
-        about=ObjectRef.for_name("ledger"),
-        name="ledger",
-        code="data-altered",
-    )
+    subject = Subject("what came back", ObjectRef.for_name("ledger"))
+    remedy = "a rollback to an earlier state cannot explain this: compare the copies of the data"
+    judge.that(not loss.altered, subject, seen=str(loss), remedy=remedy, name="ledger", code="data-altered")

@@ -1,5 +1,4 @@
-"""Managed control planes. Users cannot add an API server or set a flag, and one address may front several API
-servers."""
+"""Managed control planes. Users cannot add an API server or set a flag, and one address may front several servers."""
 
 from __future__ import annotations
 

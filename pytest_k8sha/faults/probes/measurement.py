@@ -56,8 +56,7 @@ _E = TypeVar("_E", bound=RunningExperiment)
 
 @dataclass(frozen=True)
 class MeasurementResult:
-    """The outage of each probe, and the outage and lost writes of each ledger, in the order in which they were
-    added."""
+    """The outage of each probe, and the outage and lost writes of each ledger, in the order of their addition."""
 
     requests: list[Outage]
     writes: list[Outage]

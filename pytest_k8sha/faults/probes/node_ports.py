@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.workloads.model import is_ready
@@ -73,11 +74,9 @@ def address_of(
     avoid: Collection[str],
     port: Mapping[str, Any],
 ) -> tuple[str, int] | None:
-    """Returns the address at which this machine reaches a Service port: its load balancer, else its node port, else
-    None."""
-    for ingress in ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []:
-        host = ingress.get("ip") or ingress.get("hostname")
-        if host:
+    """Returns where this machine reaches a Service port: at its load balancer, else at its node port, else None."""
+    for ingress in value_at(service, "status.loadBalancer.ingress") or []:
+        if host := ingress.get("ip") or ingress.get("hostname"):
             return str(host), int(port["port"])
     return node_address(cluster, nodes, avoid, int(port["nodePort"])) if port.get("nodePort") else None
 
@@ -91,9 +90,8 @@ def node_address(
 
 
 def entrance(nodes: Iterable[Mapping[str, Any]], avoid: Collection[str] = ()) -> str | None:
-    """Returns the address of the first ready node outside of ``avoid``. A node that load balancers exclude is the last
-    choice."""
-    for node in sorted(nodes, key=lambda node: EXCLUDE_FROM_LOAD_BALANCERS in (node["metadata"].get("labels") or {})):
+    """Returns the address of the first ready node outside of ``avoid``. Nodes that load balancers exclude come last."""
+    for node in sorted(nodes, key=lambda node: EXCLUDE_FROM_LOAD_BALANCERS in labels_of(node)):
         if node["metadata"]["name"] in avoid or not is_ready(node):
             continue
         for address in node["status"].get("addresses") or []:

@@ -7,13 +7,13 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import groupby
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.objective import Clause, Objective
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
-from pytest_k8sha.faults.probes.steady_errors import SteadyErrors
 from pytest_k8sha.faults.probes.windows import Course, Window, blind, course, quantile
 
 MISSED_ALLOWED = 0.1
@@ -26,6 +26,13 @@ STEADY_SECONDS = 1.0
 LEAST = STEADY_COUNT
 """The minimum number of requests for "no errors" to be meaningful. A probe that waited for a steady state has sent that
 many, whatever its rate."""
+
+MIN_REQUESTS = 30
+"""The minimum number of baseline requests. The chance that they all miss one faulty replica is 1 in 190,000 with three
+replicas, and 1 in 55 with eight."""
+WINDOW = 100
+"""The number of requests just before a fault that form its baseline; earlier errors were transient."""
+SIGNIFICANCE = 0.001
 
 
 @dataclass
@@ -44,6 +51,43 @@ class Fault:
 def span(fault: Fault) -> Interval:
     """Returns the interval in which a fault was injected."""
     return Interval(fault.start, fault.end or fault.start)
+
+
+@dataclass(frozen=True)
+class SteadyErrors:
+    """A baseline, before a fault, in which ``failed`` of ``sent`` requests failed. ``detail`` is of the last one."""
+
+    sent: int
+    failed: int
+    detail: str
+
+    @classmethod
+    def before(cls, samples: Sequence[Sample], moment: float) -> SteadyErrors | None:
+        """Returns the errors among the last requests that completed before ``moment``; None if there are none."""
+        baseline = [s for s in samples if s.outcome is not Outcome.MISSED and s.done < moment][-WINDOW:]
+        failures = [sample for sample in baseline if not sample.ok]
+        if not failures:
+            return None
+        return cls(len(baseline), len(failures), failures[-1].detail or str(failures[-1].outcome))
+
+    def explain(self, samples: Sequence[Sample]) -> bool:
+        """Returns whether the baseline errors explain the failures in ``samples``: both their share and their longest
+        run, since a short outage hardly raises the share in a long trial."""
+        results = [sample.ok for sample in samples if sample.outcome is not Outcome.MISSED]
+        run = max((len(list(group)) for ok, group in groupby(results) if not ok), default=0)
+        by_share = self._p_value(len(results), results.count(False))
+        return min(by_share, self._p_value(run, run) * max(len(results), 1)) >= SIGNIFICANCE
+
+    def _p_value(self, sent: int, failed: int) -> float:
+        """Fisher's exact test, one-sided: the chance of so few failures in the baseline at an unchanged rate."""
+        total, failures = self.sent + sent, self.failed + failed
+        combinations = sum(
+            math.comb(failures, n) * math.comb(total - failures, self.sent - n) for n in range(self.failed + 1)
+        )
+        return combinations / math.comb(total, self.sent)
+
+    def __str__(self) -> str:
+        return f"{self.failed} of {self.sent} requests failed before the fault ({self.detail})"
 
 
 @dataclass(frozen=True)
@@ -160,15 +204,12 @@ class Outage:
 
     @cached_property
     def _latencies(self) -> tuple[list[float], list[float]]:
-        lower, upper = [], []
-        for sample in self.counted.samples:
-            if sample.outcome is Outcome.MISSED:
-                continue
-            # A request that failed was never answered, however quickly it was refused.
-            shortest = 0.0 if self.relayed else sample.done - sample.sent
-            lower.append(shortest if sample.ok else math.inf)
-            upper.append(sample.done - sample.scheduled if sample.ok else math.inf)
-        return sorted(lower), sorted(upper)
+        sent = [sample for sample in self.counted.samples if sample.outcome is not Outcome.MISSED]
+        # A request that failed was never answered, however quickly it was refused.
+        failed = [math.inf for sample in sent if not sample.ok]
+        lower = [0.0 if self.relayed else sample.done - sample.sent for sample in sent if sample.ok]
+        upper = [sample.done - sample.scheduled for sample in sent if sample.ok]
+        return sorted(lower + failed), sorted(upper + failed)
 
     def latency(self, share: float) -> Interval:
         """Returns the seconds within which ``share`` (such as 0.99) of the requests succeeded (see `counted`).
@@ -230,20 +271,14 @@ class Outage:
         """Returns the metric that a clause limits. Raises `UsageError` for recovery if no fault was marked."""
         if clause.share is not None:
             return self.latency(clause.share)
-        match clause.figure:
-            case "downtime":
-                return self.total
-            case "longest":
-                return self.longest
-            case "error_rate":
-                return self.error_rate
-            case "availability":
-                return self.availability
-            case _:
-                if self.recovery is None:
-                    problem = "an objective for recovery needs a fault to recover from"
-                    raise UsageError(problem, value=clause.text, remedy="mark it: with probe.fault('…'):")
-                return self.recovery
+        if clause.unit == "%":
+            return self.error_rate if clause.figure == "error_rate" else self.availability
+        if clause.figure in {"downtime", "longest"}:
+            return self.total if clause.figure == "downtime" else self.longest
+        if self.recovery is None:
+            problem = "an objective for recovery needs a fault to recover from"
+            raise UsageError(problem, value=clause.text, remedy="mark it: with probe.fault('…'):")
+        return self.recovery
 
     def judgements(self, objective: str | Objective | None = None) -> list[Judgement]:
         """Evaluates each clause of the given objective, or of the probe's own.

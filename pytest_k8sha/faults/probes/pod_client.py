@@ -127,8 +127,7 @@ class _Ping:
 
 
 class PodProbeClient:
-    """Sends a probe's requests through a pod. ``order`` describes the request, and names the pod and its agent's
-    port."""
+    """Sends a probe's requests through a pod. ``order`` has the request, the pod and the port of its agent."""
 
     def __init__(self, order: Mapping[str, Any]) -> None:
         client = client_of(order, namespaces={order["namespace"]})
@@ -163,7 +162,6 @@ class PodProbeClient:
         return next((line for tunnel in self._tunnels if (line := tunnel.line())), None)
 
     def _parse_report(self, nonce: str, data: bytes) -> Result:
-        """Parses the agent's report of its request."""
         try:
             status, _, body = read(data, "GET")
             if status != 200:  # the agent sent no request: the name did not resolve

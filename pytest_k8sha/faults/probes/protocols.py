@@ -38,8 +38,6 @@ NONCE = "{nonce}"
 
 @dataclass
 class Result:
-    """The result of a request."""
-
     outcome: Outcome
     instance: str = ""
     detail: str = ""

@@ -20,6 +20,8 @@ import shutil
 import sys
 import threading
 from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -27,7 +29,6 @@ from pytest_k8sha.core import clock, processes
 from pytest_k8sha.faults.probes.keepalive import Held
 from pytest_k8sha.faults.probes.protocols import Names, Port, Result, Web, failure
 from pytest_k8sha.faults.probes.sample import Outcome
-from pytest_k8sha.faults.probes.standby import WithStandby
 
 OWNER_GONE = "owner gone"
 HEAD_START = 0.02
@@ -40,8 +41,24 @@ class Asker(Protocol):
     async def ask(self, nonce: str) -> Result: ...
 
 
+class WithStandby:
+    """Falls back to a standby address when the primary does not respond within half of the timeout. A response with an
+    error status is final, as it is for a browser."""
+
+    def __init__(self, order: Mapping[str, Any]) -> None:
+        self._order = order
+        self._primary, self._standby = Web(order), Web({**order, **order["standby"]})
+
+    async def ask(self, nonce: str) -> Result:
+        with suppress(OSError):  # TimeoutError is one
+            async with asyncio.timeout(self._order["timeout"] / 2):
+                result = await self._primary.ask(nonce)
+            if result.outcome is not Outcome.RESET:
+                return replace(result, instance=self._order["cluster"])
+        return replace(await self._standby.ask(nonce), instance=self._order["standby"]["cluster"])
+
+
 def asker(order: Mapping[str, Any]) -> Asker:
-    """Returns the client for the kind of target that ``order`` describes."""
     kinds: dict[str, Callable[[Mapping[str, Any]], Asker]] = {"http": Web, "https": Web, "tcp": Port, "dns": Names}
     if order["kind"] == "api":
         from pytest_k8sha.faults.probes.apicalls import Calls  # here, since it imports the Kubernetes client
@@ -158,11 +175,12 @@ class Sender:
         return self._t0 + self._k * self._period
 
     def _tick(self) -> None:
-        """Sends the request that is due."""
         now = clock.now()
         self._skip_overdue(now)
         if self._due <= now:
-            self._send(self._k, self._due)
+            task = asyncio.create_task(self._sample(self._k, self._due))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
             self._k += 1
         self._arm()
 
@@ -174,11 +192,6 @@ class Sender:
 
     def _missed(self, k: int, scheduled: float, now: float) -> None:
         self._out.write([k, scheduled, 0, 0, Outcome.MISSED, "", "", f"{(now - scheduled) * 1000:.1f} ms late"])
-
-    def _send(self, k: int, scheduled: float) -> None:
-        task = asyncio.create_task(self._sample(k, scheduled))
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
 
     async def _sample(self, k: int, scheduled: float) -> None:
         nonce = secrets.token_hex(6)

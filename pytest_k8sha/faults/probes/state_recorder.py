@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Self
 
+from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
@@ -120,10 +121,8 @@ class StateRecorder(Poller):
         return self._states[-1]
 
     def within(self, since: float, until: float | None = None) -> Iterator[ClusterState]:
-        """Yields the states whose poll started after ``since`` and ended by ``until``, on the monotonic clock."""
-        for state in self.frames:
-            if state.asked >= since and (until is None or state.answered <= until):
-                yield state
+        """Returns the states whose poll started after ``since`` and ended by ``until``, on the monotonic clock."""
+        return (s for s in self.frames if s.asked >= since and (until is None or s.answered <= until))
 
     def moment(self, so: Callable[[ClusterState], bool], *, since: float) -> ObservedTransition:
         """Returns when a condition became true, in seconds from ``since``. Earlier states are ignored."""
@@ -183,18 +182,15 @@ def look(cluster: Cluster) -> ClusterState:
 
 def serving(slices: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], frozenset[str]]:
     """Returns the uids of the pods that get new connections, by Service."""
-    ready_uids: dict[tuple[str, str], set[str]] = {}
+    ready_uids: dict[tuple[str, str], frozenset[str]] = {}
     for endpoint_slice in slices:
-        meta = endpoint_slice["metadata"]
-        name = (meta.get("labels") or {}).get("kubernetes.io/service-name", "")
-        service_uids = ready_uids.setdefault((str(meta.get("namespace", "")), name), set())
-        for endpoint in endpoint_slice.get("endpoints") or []:
-            conditions = endpoint.get("conditions") or {}
-            uid = (endpoint.get("targetRef") or {}).get("uid", "")
-            # An unset condition counts as true, as the EndpointSlice API defines.
-            if uid and conditions.get("ready") is not False:
-                service_uids.add(uid)
-    return {key: frozenset(uids) for key, uids in ready_uids.items()}
+        name = labels_of(endpoint_slice).get("kubernetes.io/service-name", "")
+        key = str(endpoint_slice["metadata"].get("namespace", "")), name
+        # An unset condition counts as true, as the EndpointSlice API defines.
+        ready = [e for e in endpoint_slice.get("endpoints") or [] if value_at(e, "conditions.ready") is not False]
+        uids = {uid for endpoint in ready if (uid := value_at(endpoint, "targetRef.uid"))}
+        ready_uids[key] = ready_uids.get(key, frozenset()) | uids
+    return ready_uids
 
 
 def _taints(node: Mapping[str, Any]) -> frozenset[str]:

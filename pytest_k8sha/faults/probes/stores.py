@@ -7,7 +7,6 @@ after the request was sent, is *info*.
 from __future__ import annotations
 
 import base64
-import binascii
 import json
 import re
 from collections.abc import Callable, Sequence
@@ -162,7 +161,6 @@ class SqlStore:
         self.returned: dict[int, str] = {}
 
     def prepare(self) -> None:
-        """Creates the table."""
         self._sql(f"CREATE TABLE IF NOT EXISTS {self._table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)")
 
     def write(self, seq: int, payload: bytes) -> Outcome:
@@ -225,6 +223,6 @@ def _record(number: str, text: str) -> Record:
     """Decodes a stored record. If its number is invalid, ``seq`` is None; invalid content counts as corrupt."""
     try:
         payload = base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
+    except ValueError:
         payload = text.encode()
     return Record(int(number) if number.isascii() and number.isdigit() else None, payload)

@@ -157,7 +157,6 @@ def _strip(samples: Sequence[Sample], began: float, reached: float, period: floa
 
 
 def _describe_outages(outage: Outage) -> str:
-    """Describes the requests and outages in a few words, for a finding."""
     windows = outage.windows
     parts, since = [f"{outage.sent} requests, {outage.failed} failed"], outage.counted
     if since.sent < outage.sent:

@@ -93,34 +93,30 @@ class Target:
         if self.instance and self.instance != "body" and self.instance.partition(":")[0] not in {"header", "json"}:
             raise UsageError("unknown source of the instance", value=self.instance, allowed=_INSTANCE)
         config = {"kind": parts.scheme, "name": self.name, "host": parts.hostname, "port": port, "expect": self.expect}
-        match parts.scheme:
-            case "dns":
-                name = parts.path.strip("/")
-                if not name:
-                    raise UsageError("a DNS target needs a name to look up", value=self.url, remedy="dns://SERVER/NAME")
-                if not _is_valid_dns_name(name):
-                    raise UsageError("this is not a valid DNS name", value=name)
-                kind = parse_qs(parts.query).get("type", ["A"])[0].upper()
-                if kind not in {"A", "AAAA"}:
-                    raise UsageError("unknown type of DNS record", value=kind, allowed=["A", "AAAA"])
-                return {**config, "question": name, "type": kind}
-            case "tcp":
-                return {**config, "send": self.send}
-            case _:
-                return {
-                    **config,
-                    "method": self.method,
-                    "path": (parts.path or "/") + (f"?{parts.query}" if parts.query else ""),
-                    "host_header": parts.netloc.rpartition("@")[2],
-                    "headers": dict(self.headers),
-                    "status": list(self.status),
-                    "instance": self.instance,
-                    "keep": self.parse is not None,
-                    "fresh": self.fresh,
-                    "held": self.held,
-                    "ca": str(self.ca) if self.ca else "",
-                    "verify": self.verify,
-                }
+        if parts.scheme == "tcp":
+            return {**config, "send": self.send}
+        if parts.scheme == "dns":
+            if not (name := parts.path.strip("/")):
+                raise UsageError("a DNS target needs a name to look up", value=self.url, remedy="dns://SERVER/NAME")
+            if not _is_valid_dns_name(name):
+                raise UsageError("this is not a valid DNS name", value=name)
+            kind = parse_qs(parts.query).get("type", ["A"])[0].upper()
+            if kind not in {"A", "AAAA"}:
+                raise UsageError("unknown type of DNS record", value=kind, allowed=["A", "AAAA"])
+            return {**config, "question": name, "type": kind}
+        return config | {
+            "method": self.method,
+            "path": (parts.path or "/") + (f"?{parts.query}" if parts.query else ""),
+            "host_header": parts.netloc.rpartition("@")[2],
+            "headers": dict(self.headers),
+            "status": list(self.status),
+            "instance": self.instance,
+            "keep": self.parse is not None,
+            "fresh": self.fresh,
+            "held": self.held,
+            "ca": str(self.ca) if self.ca else "",
+            "verify": self.verify,
+        }
 
 
 def _is_valid_dns_name(name: str) -> bool:

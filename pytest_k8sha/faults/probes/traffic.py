@@ -59,14 +59,11 @@ class Traffic:
     def __enter__(self) -> Self:
         nodes = self._cluster.resource("v1", "Node").list() if self._frontends else []
         with self._stack as stack:
+            stacks = [(frontend, stack.enter_context(ExitStack())) for frontend in self._frontends]
             with ThreadPoolExecutor(MAX_PARALLEL_STARTS) as pool:
-                futures = [
-                    (frontend, pool.submit(self._start_probe, frontend, nodes, stack.enter_context(ExitStack())))
-                    for frontend in self._frontends
-                ]
-            for frontend, probe in futures:
-                outcome = probe.result()
-                if isinstance(outcome, str):
+                futures = [pool.submit(self._start_probe, frontend, nodes, inner) for frontend, inner in stacks]
+            for frontend, future in zip(self._frontends, futures, strict=True):
+                if isinstance(outcome := future.result(), str):
                     self.open.append((frontend, outcome))
                 else:
                     self.probes.append((frontend, outcome))

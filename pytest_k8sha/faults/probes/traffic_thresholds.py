@@ -93,7 +93,6 @@ DEFAULTS: Thresholds = {
         "longest <= 5s, error_rate <= 5%", 60.0, "5 s and 60 s as for kill; 5 %: clients that write to an API retry"
     ),
 }
-"""The default thresholds, by trial name."""
 
 
 def read(overrides: Iterable[str]) -> dict[str, TrialThreshold]:
@@ -103,31 +102,20 @@ def read(overrides: Iterable[str]) -> dict[str, TrialThreshold]:
     """
     thresholds = dict(DEFAULTS)
     for text in overrides:
-        name, colon, objective = text.partition(":")
-        if colon:
-            previous = thresholds[_require_trial(name.strip(), text)]
-            if objective.strip():
-                Objective.parse(objective.strip())
-            thresholds[name.strip()] = TrialThreshold(objective.strip(), previous.within, "given by the user")
-            continue
-        name, separator, limit = text.partition(" within ")
-        previous = thresholds[_require_trial(name.strip(), text)]
+        name, separator, value = text.partition(":" if ":" in text else " within ")
+        name, value = name.strip(), value.strip()
+        if name not in DEFAULTS:
+            raise UsageError(f"unknown trial in {text!r}", value=name, allowed=DEFAULTS)
         if not separator:
             problem = "a threshold has the form TRIAL: OBJECTIVE, or TRIAL within TIME"
             raise UsageError(problem, value=text, remedy='such as "update: error_rate <= 0.1%" or "drain within 300s"')
-        seconds = _seconds(limit.strip(), text)
-        thresholds[name.strip()] = TrialThreshold(previous.objective_text, seconds, "given by the user")
+        if separator == ":":
+            if value:
+                Objective.parse(value)
+            thresholds[name] = TrialThreshold(value, thresholds[name].within, "given by the user")
+        elif seconds := durations.seconds(value):
+            thresholds[name] = TrialThreshold(thresholds[name].objective_text, seconds, "given by the user")
+        else:
+            problem = f"expected a positive duration with a unit in {text!r}"
+            raise UsageError(problem, value=value, allowed=["90s", "2m"])
     return thresholds
-
-
-def _require_trial(name: str, text: str) -> str:
-    if name not in DEFAULTS:
-        raise UsageError(f"unknown trial in {text!r}", value=name, allowed=DEFAULTS)
-    return name
-
-
-def _seconds(limit: str, text: str) -> float:
-    seconds = durations.seconds(limit)
-    if not seconds:
-        raise UsageError(f"expected a positive duration with a unit in {text!r}", value=limit, allowed=["90s", "2m"])
-    return seconds

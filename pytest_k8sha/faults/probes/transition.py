@@ -33,6 +33,11 @@ class ObservedTransition:
         return f"after {self.lo:.1f} to {self.hi:.1f} s" if self.hi is not None else f"not within {self.lo:.1f} s"
 
 
+def lost_node_tolerations(seconds: int) -> list[dict[str, Any]]:
+    keys = "node.kubernetes.io/not-ready", UNREACHABLE
+    return [{"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds} for key in keys]
+
+
 def toleration(pod: dict[str, Any]) -> float | None:
     """Returns the seconds that a pod stays on an unreachable node: None if forever, 0 without a toleration
     (``tolerations.GetMinTolerationTime`` of the taint eviction controller)."""

@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.model import ObjectRef, nonce
+from pytest_k8sha.faults.probes.transition import lost_node_tolerations
 from pytest_k8sha.faults.probes.writes import Outcome, Record
 from pytest_k8sha.rules.tenancy.escape_pods import RESOURCES
 from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY, cannot_start, ensure_image
@@ -31,7 +32,6 @@ _APPEND = (
 )
 """Acknowledges each line after fsync. A line that a power loss cuts off lacks the final dot, and does not run into the
 next line."""
-_LOST_NODE_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 
 
 class VolumeStore:
@@ -151,27 +151,28 @@ def _affinity(operator: str, node: str) -> Object:
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
 
 
-def _replica_set(name: str, image: str, node: str) -> Object:
-    container = {
+def pod_with_volume(claim: str, container: Object, path: str, group: object) -> Object:
+    """Returns the spec of a pod whose unprivileged container mounts a claim. ``container`` says what it runs."""
+    main = {
         "name": "main",
-        "image": image,
+        **container,
         "imagePullPolicy": "IfNotPresent",
-        "command": ["sh", "-c", "exec sleep 86400"],
         "securityContext": copy.deepcopy(SECURITY),
         "resources": copy.deepcopy(dict(RESOURCES)),
-        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
+        "volumeMounts": [{"name": "data", "mountPath": path}],
     }
-    pod = {
-        "affinity": _affinity("In", node),
+    return {
         "automountServiceAccountToken": False,
         "terminationGracePeriodSeconds": 0,
-        "tolerations": [
-            {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 0}
-            for key in _LOST_NODE_TAINTS
-        ],
-        "securityContext": {"fsGroup": SECURITY["runAsUser"]},
-        "containers": [container],
-        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": name}}],
+        "securityContext": {"fsGroup": group},
+        "containers": [main],
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}],
     }
+
+
+def _replica_set(name: str, image: str, node: str) -> Object:
+    container = {"image": image, "command": ["sh", "-c", "exec sleep 86400"]}
+    pod = pod_with_volume(name, container, "/data", SECURITY["runAsUser"])
+    pod |= {"affinity": _affinity("In", node), "tolerations": lost_node_tolerations(0)}
     template = {"metadata": {"labels": {_LABEL: name}}, "spec": pod}
     return {"metadata": {"name": name}, "spec": {"selector": {"matchLabels": {_LABEL: name}}, "template": template}}

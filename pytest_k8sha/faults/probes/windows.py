@@ -13,7 +13,7 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import accumulate
+from itertools import accumulate, groupby
 
 from pytest_k8sha.faults.probes.interval import Interval, covered
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
@@ -39,7 +39,6 @@ class Window:
 
     @property
     def duration(self) -> Interval:
-        """The duration in seconds."""
         return Interval(max(0.0, self.end.lo - self.start.hi), self.end.hi - self.start.lo)
 
     @property
@@ -78,22 +77,18 @@ def course(samples: Sequence[Sample]) -> Course:
 
     windows: list[Window] = []
     last_ok = -math.inf
-    run: list[Sample] = []
-    for sample in answered:
-        if sample.outcome is not Outcome.OK:
-            run.append(sample)
-            continue
-        if run:
+    for is_ok, group in groupby(answered, lambda s: s.ok):
+        run = list(group)
+        if is_ok:
+            last_ok = run[-1].sent
+        else:
             windows.append(_window(run, last_ok, answered_after(run[-1].sent)))
-            run = []
-        last_ok = sample.sent
-    if run:
-        windows.append(_window(run, last_ok, math.inf))
     longest, total = max((w.duration.lo for w in windows), default=0.0), sum(w.duration.lo for w in windows)
     if not good or any(not w.duration.bounded for w in windows):
         return Course(tuple(windows), Interval(longest, math.inf), Interval(total, math.inf))
     gaps = list(_gaps(samples, sent, earliest))
-    hidden = max([_hidden(good, earliest), *(end - begin for begin, end in gaps)])
+    resolution = max((after - start for start, after in zip(sent, earliest[1:], strict=False)), default=0.0)
+    hidden = max([resolution, *(end - begin for begin, end in gaps)])
     down = covered([*((w.start.lo, w.end.hi) for w in windows), *gaps])
     return Course(tuple(windows), Interval(longest, max(hidden, longest)), Interval(total, max(down, hidden, total)))
 
@@ -109,11 +104,6 @@ def _window(run: Sequence[Sample], last_ok: float, first_ok: float) -> Window:
         outcomes=Counter(s.outcome for s in run),
         detail=first.detail,
     )
-
-
-def _hidden(good: Sequence[Sample], earliest: Sequence[float]) -> float:
-    """Returns the longest time, in seconds, from sending one successful request to completing the next."""
-    return max((after - s.sent for s, after in zip(good, earliest[1:], strict=False)), default=0.0)
 
 
 def _gaps(samples: Sequence[Sample], sent: Sequence[float], earliest: Sequence[float]) -> Iterator[tuple[float, float]]:

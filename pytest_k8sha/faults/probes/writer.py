@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.faults.probes import sample
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.writes import Outcome, Record
 
 if TYPE_CHECKING:
-    from types import TracebackType
-
     from pytest_k8sha.faults.probes.ledger import Ledger
+    from pytest_k8sha.faults.probes.writes import Outcome, Record
 
 
 class Writer(Protocol):
@@ -56,7 +55,7 @@ class LedgerWriter:
             thread.start()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+    def __exit__(self, kind: object, error: BaseException | None, at: object) -> None:
         self.stop()
         if error is None and self._failure is not None:
             raise Inconclusive(f"the ledger's writer failed: {self._failure}") from self._failure
@@ -97,14 +96,8 @@ class LedgerWriter:
                     return
                 self._number += 1
             try:
-                with self.ledger.write("x" * self._size) as attempt:
-                    attempt.outcome = self._try(attempt.seq, attempt.payload)
+                with self.ledger.write("x" * self._size) as attempt, suppress(K8shaError):  # the outcome stays *info*
+                    attempt.outcome = self.store.write(attempt.seq, attempt.payload)
             except BaseException as error:  # noqa: BLE001 - `__exit__` reports it; a thread cannot raise it
                 self._failure = error
                 self._stop.set()
-
-    def _try(self, seq: int, payload: bytes) -> Outcome:
-        try:
-            return self.store.write(seq, payload)
-        except K8shaError:
-            return Outcome.INFO

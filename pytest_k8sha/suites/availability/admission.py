@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
@@ -152,15 +153,12 @@ def _skip_reason(hook: Hook, single_replica: Sequence[Hook]) -> str:
 def _find_write(cluster: Cluster, hooks: Sequence[Hook]) -> tuple[Hook, Write | None, str]:
     """Returns the first webhook that a write reaches, with that write. Otherwise returns the first webhook, with the
     reason why no write reaches it."""
-    namespaces_by_name = {n["metadata"]["name"]: n for n in cluster.snapshot.list("v1", "Namespace")}
+    namespaces = {name_of(namespace): namespace for namespace in cluster.snapshot.list("v1", "Namespace")}
     reasons = []
     for hook in hooks:
-        write = write_for(
-            hook, cluster.kinds, namespaces_by_name, lambda kind: cluster.snapshot.list(kind.api_version, kind.kind)
-        )
-        reason = (
-            _confirm_call(cluster, hook, write) if write else "its rules match no existing object that can be written"
-        )
+        write = write_for(hook, cluster.kinds, namespaces, lambda k: cluster.snapshot.list(k.api_version, k.kind))
+        no_write = "its rules match no existing object that can be written"
+        reason = _confirm_call(cluster, hook, write) if write else no_write
         if not reason:
             return hook, write, ""
         reasons.append(reason)
@@ -168,8 +166,7 @@ def _find_write(cluster: Cluster, hooks: Sequence[Hook]) -> tuple[Hook, Write | 
 
 
 def _confirm_call(cluster: Cluster, hook: Hook, write: Write) -> str:
-    """Repeats a write until an API server's metrics count a call to the webhook. Returns an error message if none does,
-    or an empty string."""
+    """Repeats a write until an API server's metrics count a call to the webhook. Returns the error if none does."""
     counts: dict[str, float] = {}
 
     def count_increased() -> bool:

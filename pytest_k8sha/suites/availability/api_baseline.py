@@ -54,12 +54,8 @@ def check_reads_and_writes(
 ) -> None:
     options = {"rate": RATE, "timeout": TIMEOUT, "objective": OBJECTIVE}
     with availability(apiread(cluster), **options) as reads, availability(apiwrite(cluster), **options) as writes:
-        description = f"{MIN_REQUESTS} reads and {MIN_REQUESTS} writes are sent"
+        goal = f"{MIN_REQUESTS} reads and {MIN_REQUESTS} writes are sent"
         with suppress(WaitTimeout):  # the samples then show why there are too few
-            eventually(
-                lambda: _has_enough_samples(reads) and _has_enough_samples(writes),
-                what=description,
-                timeout=MAX_SECONDS,
-            )
+            eventually(lambda: all(map(_has_enough_samples, (reads, writes))), what=goal, timeout=MAX_SECONDS)
     reads.judge(judge, f"reads of {cluster.name}", about=cluster)
     writes.judge(judge, f"writes to {cluster.name}", about=cluster)

@@ -6,13 +6,12 @@ reach the Service.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
@@ -64,19 +63,15 @@ def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, thresho
     if not inventory.services:
         raise NotEvaluated("there is no Service to probe", remedy=NAME_NAMESPACES)
     active = [workload for workload in inventory.workloads if inventory.wanted(workload)]
-    frontends = {
-        str(frontend): without_affinity(frontend)
-        for workload in active
-        for frontend in service_frontends.of(inventory, workload)
-    }
+    fronts = (frontend for workload in active for frontend in service_frontends.of(inventory, workload))
+    frontends = {str(frontend): without_affinity(frontend) for frontend in fronts}
     for service in inventory.services:
         if subject(service) not in frontends:
             judge.skip(service, NOT_PROBED)
-    # After a timeout, the samples show why there are too few.
-    with Traffic(cluster, [*frontends.values()], threshold) as traffic, suppress(WaitTimeout):
-        eventually(
+    with Traffic(cluster, [*frontends.values()], threshold) as traffic:
+        wait_at_most(  # after a timeout, the samples show why there are too few
             lambda: all(_has_enough_samples(probe) for _, probe in traffic.probes),
-            what="every Service has had enough requests for a verdict",
+            goal="every Service has had enough requests for a verdict",
             timeout=threshold.within,
             interval=0.5,
             growth=1.0,
@@ -103,6 +98,5 @@ def _has_enough_samples(probe: Probe) -> bool:
         return False
     if objective is None or outage.unseen:
         return True
-    return outage.verdict() is Verdict.PASSED and (
-        objective.budget is None or outage.sent * objective.budget >= MIN_ERROR_BUDGET
-    )
+    is_large_enough = objective.budget is None or outage.sent * objective.budget >= MIN_ERROR_BUDGET
+    return outage.verdict() is Verdict.PASSED and is_large_enough

@@ -1,5 +1,4 @@
-"""Finds workloads that are broken before any fault is injected. One check reports them, and the fault injection checks
-exclude them."""
+"""Finds workloads that are broken before any fault. One check reports them, and the checks with faults exclude them."""
 
 from __future__ import annotations
 
@@ -144,13 +143,8 @@ class BrokenWorkloads:
             if failure.reason == NOT_READY:  # it may be a slow start
                 judge.unsure(workload, description)
             else:
-                judge.bad(
-                    workload,
-                    seen=description,
-                    remedy=failure.remedy,
-                    cause="its pods cannot run",
-                    code="pods-not-running",
-                )
+                cause = "its pods cannot run"
+                judge.bad(workload, seen=description, remedy=failure.remedy, cause=cause, code="pods-not-running")
 
     def healthy(self, cluster: Cluster, namespaces: Collection[str]) -> Inventory:
         """Reads the inventory for a trial. Excludes broken workloads and does not wait for them. Also excludes

@@ -56,8 +56,7 @@ def ask(listeners: Iterable[Listener]) -> list[Answer]:
 
 
 def lasting(shown: Certificate, moment: datetime, minimum: timedelta) -> tuple[bool, str]:
-    """Returns whether a certificate is valid at ``moment`` and for ``minimum`` after it, and a description of its
-    validity."""
+    """Returns whether a certificate is valid from ``moment`` for ``minimum``, and a description of its validity."""
     remaining = shown.ends - moment
     if moment < shown.begins:
         validity = f"not valid before {shown.begins:%Y-%m-%d %H:%M} UTC"
@@ -130,6 +129,5 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
             code=validity_code(certificate, moment),
             about=ref,
         )
-    ends = [answer.certificate.ends for answer in answers if answer.certificate]
-    if ends:
+    if ends := [answer.certificate.ends for answer in answers if answer.certificate]:
         judge.measure("least validity left", round((min(ends) - moment).total_seconds() / 86400, 2), "d")

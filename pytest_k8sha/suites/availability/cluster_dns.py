@@ -207,15 +207,9 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     if not judge.control(bool(server.ready), "the cluster DNS has a ready pod"):
         return
     name = min(p["metadata"]["name"] for p in server.ready)
+    risks, hold = ["system", *CHECK_RISKS], durations.seconds(OBSERVE_FOR)
     experiment = pod_fault(
-        cluster,
-        "name-server",
-        "kill",
-        [NAMESPACE],
-        [name],
-        accept=["system", *CHECK_RISKS],
-        recover_within=threshold.within,
-        hold=durations.seconds(OBSERVE_FOR),
+        cluster, "name-server", "kill", [NAMESPACE], [name], accept=risks, recover_within=threshold.within, hold=hold
     )
     with (
         dns_probe(cluster, server, threshold) as probe,
@@ -255,11 +249,9 @@ def lose_node(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None
     control_planes = failure_domains.control_planes(cluster.resource("v1", "Node").list())
     pod_nodes = Counter(p["spec"]["nodeName"] for p in server.ready)
     if not pod_nodes.keys() - control_planes:
-        raise Inconclusive(
-            f"{server.subject} runs only on control-plane nodes ({', '.join(sorted(pod_nodes))}), "
-            "which this check never stops",
-            remedy="spread its pods over all nodes",
-        )
+        names = ", ".join(sorted(pod_nodes))
+        problem = f"{server.subject} runs only on control-plane nodes ({names}), which this check never stops"
+        raise Inconclusive(problem, remedy="spread its pods over all nodes")
     node = max(sorted(pod_nodes.keys() - control_planes), key=lambda name: pod_nodes[name])
     experiment = node_fault(cluster, "name-server-node", "stop", [node], prove_within=threshold.within)
     lost = f"{node} with {pod_nodes[node]} of {pod_nodes.total()} pods"

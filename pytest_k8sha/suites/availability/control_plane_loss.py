@@ -118,8 +118,7 @@ def store_members(bench: LossMeasurement) -> None:
     causes=[Cause("etcd-failover-fails")],
 )
 def cut_off(bench: LossMeasurement) -> None:
-    """Isolates the etcd leader from its peers. It must accept no write, the others must continue, and it must
-    rejoin."""
+    """Isolates the etcd leader. It must accept no write, the others must continue, and it must rejoin."""
     if not _can_lose_member(bench):
         return
     cluster, judge = bench.cluster, bench.judge
@@ -128,21 +127,15 @@ def cut_off(bench: LossMeasurement) -> None:
         experiment = bench.experiment("etcd-alone", "cut", members=spec, blastRadius="50%")
         with bench.lost("writes", probe, experiment) as live:
             [target] = live.report.targets
+            subject, value = Subject(f"{target}, alone", target), b"no member may acknowledge this"
             try:
-                cluster.etcd.put(
-                    target.member, "/k8sha/alone", b"no member may acknowledge this", timeout=REQUEST_TIMEOUT
-                )
+                cluster.etcd.put(target.member, "/k8sha/alone", value, timeout=REQUEST_TIMEOUT)
             except RequestError as error:
                 judge.ok(f"{target}, alone", f"{live.report.effect}; a write was not acknowledged: {error}")
             else:
-                judge.bad(
-                    f"{target}, alone",
-                    seen="it acknowledged a write without a quorum",
-                    rule="an isolated member acknowledges no write",
-                    name=str(target),
-                    code="write-without-quorum",
-                    about=target,
-                )
+                observation = "it acknowledged a write without a quorum"
+                rule = "an isolated member acknowledges no write"
+                judge.bad(subject, seen=observation, rule=rule, name=str(target), code="write-without-quorum")
     judge.ok("etcd, together again", experiment.report.phase("steady after").said)
 
 
@@ -181,12 +174,9 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
     name = f"etcd: {action}"
     store = ConfigMapStore(measurement.cluster.client, measurement.namespace, timeout=REQUEST_TIMEOUT)
     ledger = Ledger.open(measurement.folder / f"quorum-{action}.ledger")
+    spec, radius = {"component": "etcd", "count": lost}, f"{100 * lost / count + 0.5:.0f}%"
     experiment = measurement.experiment(
-        f"etcd-quorum-{action}",
-        action,
-        members={"component": "etcd", "count": lost},
-        blastRadius=f"{100 * lost / count + 0.5:.0f}%",
-        accept=["quorum"],
+        f"etcd-quorum-{action}", action, members=spec, blastRadius=radius, accept=["quorum"]
     )
     with Measurement().writing(ledger, store, rate=RATE):
         eventually(lambda: _acknowledged(ledger, 0.0), what="writes are acknowledged before the fault", timeout=30.0)
@@ -211,19 +201,14 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
                 first = []
                 judge.bad(f"writes, after {fault}", seen=str(error), name=name, code="writes-not-resumed", about=_ETCD)
     if first:
-        seconds = min(a.settled or 0.0 for a in first) - restarted_at
-        MeasuredDuration(
-            Subject(f"writes, after {fault}", _ETCD),
-            fault if action == "restart" else f"{fault}, and one comes back",
-            Interval.exactly(seconds),
-            "quorum",
-            measurement.goals["quorum"],
-            f"first write after {fault}",
-        ).judge(
+        seconds, goal = min(a.settled or 0.0 for a in first) - restarted_at, measurement.goals["quorum"]
+        subject = Subject(f"writes, after {fault}", _ETCD)
+        event = fault if action == "restart" else f"{fault}, and one comes back"
+        MeasuredDuration(subject, event, Interval.exactly(seconds), "quorum", goal, f"first write after {fault}").judge(
             judge,
             name=name,
             seen=f"the first was acknowledged {seconds:.1f} s after a member was back",
-            rule=f"a write is acknowledged within {measurement.goals['quorum']:g} s of the quorum's return",
+            rule=f"a write is acknowledged within {goal:g} s of the quorum's return",
             remedy="check how long etcd takes to start, and --election-timeout",
         )
     measurement.compare(ledger, store, f"the quorum was lost ({fault})", name)
@@ -234,19 +219,14 @@ def _judge_no_acknowledgement(
 ) -> None:
     """Checks that no write sent without a quorum was acknowledged before the quorum returned."""
     attempted = [a for a in list(ledger.attempts.values()) if quorum_lost_at < a.invoked < restarted_at]
+    subject = Subject(f"writes while {fault}", _ETCD)
     if not attempted:
-        judge.unsure(f"writes while {fault}", "none was sent, so none could be acknowledged", about=_ETCD)
+        judge.unsure(subject, "none was sent, so none could be acknowledged")
         return
-    acknowledged = [a for a in attempted if _ok_before(a, restarted_at)]
-    judge.that(
-        not acknowledged,
-        f"writes while {fault}",
-        seen=f"{len(acknowledged)} were acknowledged" if acknowledged else "none was acknowledged",
-        rule="no write is acknowledged without a quorum",
-        name=name,
-        code="write-without-quorum",
-        about=_ETCD,
-    )
+    count = sum(a.outcome is Outcome.OK and a.settled is not None and a.settled < restarted_at for a in attempted)
+    observation = f"{count} were acknowledged" if count else "none was acknowledged"
+    rule = "no write is acknowledged without a quorum"
+    judge.that(not count, subject, seen=observation, rule=rule, name=name, code="write-without-quorum")
 
 
 @_check(
@@ -324,7 +304,3 @@ def _can_lose_member(measurement: LossMeasurement) -> bool:
 
 def _acknowledged(ledger: Ledger, since: float) -> list[Any]:
     return [attempt for attempt in ledger.acknowledged() if (attempt.settled or 0.0) > since]
-
-
-def _ok_before(attempt: Any, moment: float) -> bool:
-    return attempt.outcome is Outcome.OK and attempt.settled is not None and attempt.settled < moment

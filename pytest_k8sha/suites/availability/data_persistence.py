@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import undo
@@ -19,6 +20,7 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.pod_loss import (
     PodTarget,
+    await_replicas,
     choose_targets,
     confirmed_targets,
     experiment,
@@ -52,8 +54,7 @@ class DataFolder:
     lies: str
 
     def run(self, cluster: Cluster, pod: str, script: str, marker: str) -> str:
-        """Runs a script in one pod and returns its output. Raises `Inconclusive` when it fails, or the container has no
-        shell."""
+        """Returns the output of a script in one pod. Raises `Inconclusive` if it fails, or there is no shell."""
         command = ["sh", "-c", script, "sh", marker, f"{self.folder}/.{marker}"]
         try:
             result = execute(cluster.client, pod, self.namespace, command, container=self.container)
@@ -80,12 +81,8 @@ def places(workload: Workload) -> Iterator[DataFolder]:
     labels = ",".join(f"{k}={v}" for k, v in required_labels(workload.spec["selector"]).items())
     for container, folder in folders:
         mounts = mounted[container]
-        mount_path = max((path for path in mounts if _below(folder, path)), key=len, default=None)
-        volume = (
-            "the container's own files"
-            if mount_path is None
-            else f"{volumes.get(mounts[mount_path])} {mounts[mount_path]}"
-        )
+        mount = max((path for path in mounts if _below(folder, path)), key=len, default=None)
+        volume = "the container's own files" if mount is None else f"{volumes.get(mounts[mount])} {mounts[mount]}"
         yield DataFolder(workload.namespace, labels, container, folder, volume)
 
 
@@ -131,11 +128,8 @@ def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventor
         return
     marker = nonce("k8sha-mark")
     with ExitStack() as stack, StateRecorder(cluster) as recorder:
-        marked = [
-            (target, location)
-            for target, location in candidates
-            if _write_marker(cluster, judge, stack, target, location, marker)
-        ]
+        write_marker = partial(_write_marker, cluster, judge, stack)
+        marked = [(target, location) for target, location in candidates if write_marker(target, location, marker)]
         deleted = list({id(target): target for target, _ in marked}.values())
         if not deleted:
             return
@@ -145,11 +139,7 @@ def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventor
         removal = experiment(cluster, "data", "delete", deleted, threshold)
         with removal.judged(judge):
             deleted = confirmed_targets(judge, deleted, removal.report.targets)
-            recorder.until(
-                lambda state: all(target.whole(state, "delete") for target in deleted),
-                timeout=threshold.within,
-                what="all replicas of every workload are ready again",
-            )
+            await_replicas(recorder, deleted, "delete", threshold.within)
         for target, location in marked:
             if target not in deleted:
                 continue
@@ -158,14 +148,10 @@ def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventor
                 _judge(cluster, judge, target, location, new[0], marker)
                 continue
             reasons = "; ".join(sorted({pod.trouble for pod in recorder.last.of(target.workload) if pod.trouble}))
-            judge.bad(
-                target.workload,
-                seen=f"{target.name} was deleted, and no replacement became ready{': ' if reasons else ''}{reasons}",
-                rule=f"a replacement pod is ready and reads the data within {threshold.within:g} s "
-                f"({threshold.source})",
-                remedy="see the events of the new pod: its volume may be attached elsewhere, or be local to one node",
-                code="pod-not-replaced",
-            )
+            problem = f"{target.name} was deleted, and no replacement became ready{': ' if reasons else ''}{reasons}"
+            rule = f"a replacement pod is ready and reads the data within {threshold.within:g} s ({threshold.source})"
+            remedy = "see the events of the new pod: its volume may be attached elsewhere, or be local to one node"
+            judge.bad(target.workload, seen=problem, rule=rule, remedy=remedy, code="pod-not-replaced")
 
 
 def _write_marker(
@@ -173,16 +159,16 @@ def _write_marker(
 ) -> bool:
     """Records the marker's removal in the journal, then writes the marker. Returns False if the write fails."""
     undo_entry: Object = {"of": MARK, "place": asdict(location), "word": marker}
-    entry_id = undo.begin(cluster, f"{target.workload}: {location.folder}", way=undo_entry)
+    subject = f"{target.workload}: {location.folder}"
+    entry_id = undo.begin(cluster, subject, way=undo_entry)
 
     def clean_up() -> None:
         try:
             remove_marker(cluster, undo_entry)
         except (Inconclusive, RequestError) as error:
-            subject = f"{target.workload}: {location.folder}"
             judge.unsure(subject, f"the marker file .{marker} was not removed: {error}", about=target.workload)
-            return
-        undo.end(cluster, entry_id)
+        else:
+            undo.end(cluster, entry_id)
 
     try:
         location.run(cluster, target.name, WRITE, marker)

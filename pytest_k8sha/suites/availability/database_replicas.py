@@ -62,9 +62,8 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         replica = replicas[-1]
         if lagging := database.lagging(MAX_REPLICATION_LAG):
             raise Inconclusive(f"{', '.join(lagging)} did not replicate before the restart; see AVL-DBS-001")
-        spec = pod_fault_spec(
-            "restart-replica", "delete", [database.namespace], [replica], recover_within=REJOIN_TIMEOUT
-        )
+        namespaces = [database.namespace]
+        spec = pod_fault_spec("restart-replica", "delete", namespaces, [replica], recover_within=REJOIN_TIMEOUT)
         started = clock.now()
         try:
             Experiment(cluster, spec, PodsEngine(cluster), within=lock).run()
@@ -165,10 +164,8 @@ def _judge_services(judge: Judge, database: PodDatabase) -> None:
         elif unknown := set(service.endpoints) & set(errors):
             judge.unsure(subject, errors[min(unknown)])
         else:
-            problem = service.problem(primaries, statuses)
-            observation = (
-                problem or f"this {service.role} Service leads to {', '.join(service.endpoints) or 'no replica'}"
-            )
+            problem, endpoints = service.problem(primaries, statuses), ", ".join(service.endpoints) or "no replica"
+            observation = problem or f"this {service.role} Service leads to {endpoints}"
             judge.that(not problem, subject, seen=observation, code="service-wrong-member")
 
 

@@ -83,14 +83,12 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
             continue
         lagging = [f"{member}: {problem or 'it lags'}" for member, problem in problems.items()]
         alone = "every replica is delayed" if delayed else "its leader is its only member"
-        observation = "; ".join(
-            [f"{replicas} replicas received the leader's write" if replicas else alone]
-            + [f"{member} is delayed on purpose, and reports no problem" for member in delayed]
-        )
+        notes = [f"{replicas} replicas received the leader's write" if replicas else alone]
+        notes += [f"{member} is delayed on purpose, and reports no problem" for member in delayed]
         judge.that(
             replicas > 0 and not lagging,
             database,
-            seen="; ".join(lagging) or observation,
+            seen="; ".join(lagging or notes),
             rule=f"there is a replica, and each has the leader's writes within {MAX_REPLICATION_LAG:g} s",
             remedy="run two members or more; the log of a replica shows why it does not replicate: a lost slot, a "
             "full disk, or paused replay",
@@ -104,8 +102,7 @@ def delayed_replicas(database: Database) -> list[str]:
 
 
 def _split_brain(database: Database) -> str:
-    """Returns a message that names the members that stay leaders for longer than a failover takes. Empty if there is
-    one leader."""
+    """Names the members that stay leaders for longer than a failover takes. Empty if there is one leader."""
 
     def leader() -> str:
         try:

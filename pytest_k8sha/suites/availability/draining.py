@@ -6,14 +6,16 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes import canary, failure_domains
+from pytest_k8sha.faults.probes.failure_domains import stands_on
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.faults.probes.state_recorder import PodState, StateRecorder
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
@@ -128,20 +130,11 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
     engine = NodesEngine(cluster, partly=True)
     frontends = service_frontends.fronts(inventory)
     result = DrainResult(node, threshold, Traffic(cluster, frontends, threshold, avoid=[node]))
-    affected = [
-        (w, names)
-        for w in inventory.scalable
-        if (names := [p["metadata"]["name"] for p in inventory.pods_of(w) if p["spec"].get("nodeName") == node])
-    ]
+    on_node = [(w, [name_of(p) for p in inventory.pods_of(w) if stands_on(p, {node})]) for w in inventory.scalable]
+    affected = [(workload, names) for workload, names in on_node if names]
+    risks, limit = ["outage", "foreign"], threshold.within
     experiment = node_fault(
-        cluster,
-        "drain",
-        "drain",
-        [node],
-        prove_within=threshold.within,
-        recover_within=60.0,
-        accept=["outage", "foreign"],
-        engine=engine,
+        cluster, "drain", "drain", [node], prove_within=limit, recover_within=60.0, accept=risks, engine=engine
     )
     with result.traffic as traffic, StateRecorder(cluster) as recorder:
         before = recorder.last
@@ -149,14 +142,11 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
             result.began = began = experiment.report.injected[0]
             injected(began, clock.now())  # the fault includes the evictions
             stuck = {(t.namespace, t.name) for t in engine.blocked}
-            evictable = [(w, names) for w, names in affected if not any((w.namespace, n) in stuck for n in names)]
+            evictable = [w for w, names in affected if not any((w.namespace, n) in stuck for n in names)]
             evicted_uids = {t.uid for t in engine.evicted}
             recorder.until(
-                lambda state: (
-                    evicted_uids.isdisjoint(state.pods)
-                    and all(len(_elsewhere(state.ready(w), node)) >= w.replicas for w, _ in evictable)
-                ),
-                timeout=max(1.0, threshold.within - (clock.now() - began)),
+                lambda state: evicted_uids.isdisjoint(state.pods) and all(_has_left(node, w, state) for w in evictable),
+                timeout=max(1.0, limit - (clock.now() - began)),
                 what="the evicted pods have terminated and are replaced on other nodes",
             )
             for workload, _ in affected:
@@ -164,22 +154,15 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
                 result.reasons[str(workload)] = "; ".join(sorted(troubles))
         result.blocked, result.evicted, result.left = dict(engine.blocked), dict(engine.evicted), engine.left
         result.blockages = dict(engine.blockages)
-        traffic.touched = {
-            str(w) for w in inventory.scalable if any(pod.uid in evicted_uids for pod in before.ready(w))
-        }
+        traffic.touched = {str(w) for w in inventory.scalable if any(p.uid in evicted_uids for p in before.ready(w))}
         for target in engine.evicted:
             result.ended[target] = recorder.moment(lambda state, uid=target.uid: uid not in state.pods, since=began)  # type: ignore[misc]
-        for workload, names in affected:
-            transition = recorder.moment(
-                lambda state, w=workload: len(_elsewhere(state.ready(w), node)) >= w.replicas,  # type: ignore[misc]
-                since=began,
-            )
-            result.moved.append((workload, names, transition))
+        result.moved = [(w, names, recorder.moment(partial(_has_left, node, w), since=began)) for w, names in affected]
     return result
 
 
-def _elsewhere(pods: list[PodState], node: str) -> list[PodState]:
-    return [pod for pod in pods if pod.node != node]
+def _has_left(node: str, workload: Workload, state: ClusterState) -> bool:
+    return sum(pod.node != node for pod in state.ready(workload)) >= workload.replicas
 
 
 @_check(
@@ -203,25 +186,20 @@ def check_drain(drained: DrainResult, judge: Judge) -> None:
 
 def judge_drain(judge: Judge, drained: DrainResult) -> None:
     """Checks that every pod was evicted and terminated in time, and that every workload recovered on other nodes."""
-    rule = f"a drain ends within {drained.threshold.within:g} s ({drained.threshold.source}), respecting budgets"
+    fault, limit = f"drain of {drained.node}", drained.threshold.within
+    rule = f"a drain ends within {limit:g} s ({drained.threshold.source}), respecting budgets"
     by_pod = {(t.namespace, t.name): t for t in drained.blocked}
     ended = max(drained.evicted.values(), default=drained.began)
     evicted = {(t.namespace, t.name) for t in drained.evicted}
     for workload, names, transition in drained.moved:
         blocked = [by_pod[workload.namespace, n] for n in names if (workload.namespace, n) in by_pod]
         name = f"{workload} whole elsewhere after"
-        duration = MeasuredDuration.until(
-            transition, workload, f"drain of {drained.node}", "replaced", drained.threshold.within, name
-        )
+        duration = MeasuredDuration.until(transition, workload, fault, "replaced", limit, name)
         if blocked:
             reasons = "; ".join(f"{target.name}: {_refusal(drained, target)}" for target in blocked)
-            duration.missed(
-                judge,
-                seen=f"{len(blocked)} of {len(names)} pods on {drained.node} could not be evicted: {reasons}",
-                rule=rule,
-                remedy=_remedy(drained, blocked),
-                code="eviction-blocked",
-            )
+            observation = f"{len(blocked)} of {len(names)} pods on {drained.node} could not be evicted: {reasons}"
+            remedy = _remedy(drained, blocked)
+            duration.missed(judge, seen=observation, rule=rule, remedy=remedy, code="eviction-blocked")
         elif evicted.isdisjoint((workload.namespace, n) for n in names):
             reason = f"none of its pods on {drained.node} was evicted: they had already terminated or been deleted"
             judge.skip(workload, reason)
@@ -236,16 +214,11 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
             description = f"it could not be evicted from {drained.node}: {_refusal(drained, target)}"
             judge.bad(target, seen=description, rule=rule, remedy=_remedy(drained, [target]), code="eviction-blocked")
     for target, transition in drained.ended.items():
-        if transition.hi is None or transition.hi > drained.threshold.within:
+        if transition.hi is None or transition.hi > limit:
             observation = f"it was evicted from {drained.node}, and {transition.describe('terminated')}"
-            MeasuredDuration.until(
-                transition, target, f"drain of {drained.node}", "ended", drained.threshold.within, f"{target} ended"
-            ).judge(
-                judge,
-                seen=observation,
-                rule=rule,
-                remedy="see its metadata.finalizers and terminationGracePeriodSeconds",
-            )
+            remedy = "see its metadata.finalizers and terminationGracePeriodSeconds"
+            duration = MeasuredDuration.until(transition, target, fault, "ended", limit, f"{target} ended")
+            duration.judge(judge, seen=observation, rule=rule, remedy=remedy)
     for target in drained.left:
         judge.skip(target, f"it has no controller to recreate it, and was left on {drained.node}")
     if drained.evicted and not drained.blocked:

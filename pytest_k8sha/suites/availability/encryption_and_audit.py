@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.rules.catalogue import Cause, check
 
@@ -142,11 +142,8 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
         text = "".join(_read_from(path, start) for path, start in offsets.items())
         return [name for name in sent if name not in text]
 
-    try:
-        eventually(missing, what="requests are in the audit log", timeout=AUDIT_TIMEOUT, accept=lambda left: not left)
-        absent: list[str] = []
-    except WaitTimeout:
-        absent = missing()
+    are_logged = wait_at_most(lambda: not missing(), goal="requests are in the audit log", timeout=AUDIT_TIMEOUT)
+    absent = [] if are_logged else missing()
     for name, server in sent.items():
         judge.that(
             name not in absent,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -107,6 +108,7 @@ def _check_workload(
         judge.unsure(workload, "it has no pod on a node that could be evicted")
         return True
     passed, handled = [], ""
+    all_ready = sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
     for pod in pods:
         name = pod["metadata"]["name"]
         try:
@@ -115,11 +117,10 @@ def _check_workload(
             if error.status == 404:
                 continue  # it was deleted in the meantime
             handling = [budgets.drain_handling(inventory, budget) for budget in inventory.budgets_of_pod(pod)]
-            if error.status == 429 and is_by_budget(error) and any(handling) and _all_ready(inventory, workload):
+            if error.status == 429 and is_by_budget(error) and any(handling) and all_ready:
                 handled = f"its budget blocks the eviction of {name}; {max(handling)}"
                 continue
-            if not _report_blocked(judge, workload, pod, error, inventory.budgets_of_pod(pod)):
-                judge.unsure(workload, f"the eviction of {name} was neither allowed nor blocked: {error}")
+            _report_refusal(judge, workload, pod, error, inventory.budgets_of_pod(pod))
             return True
         except RequestError as error:
             judge.unsure(workload, f"the eviction of {name} was not answered: {error}")
@@ -132,27 +133,18 @@ def _check_workload(
     return bool(passed or handled)
 
 
-def _all_ready(inventory: Inventory, workload: Workload) -> bool:
-    return sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
-
-
-def _report_blocked(judge: Judge, workload: Workload, pod: Object, error: ApiError, selecting: list[Object]) -> bool:
-    name = pod["metadata"]["name"]
-    if error.status == 429 and not is_by_budget(error):
-        return False  # the API server is throttling requests, which is unrelated to the budget
-    if error.status == 429:
+def _report_refusal(judge: Judge, workload: Workload, pod: Object, error: ApiError, selecting: list[Object]) -> None:
+    eviction = f"the eviction of {pod['metadata']['name']}"
+    report = partial(judge.bad, workload, rule=_RULE, related=selecting)
+    if error.status == 429 and is_by_budget(error):  # with any other 429, the API server is throttling requests
         broken = "" if is_ready(pod) else "; the pod is not ready, and its budget still protects it"
-        description = f"the eviction of {name} is blocked (429): {error.why}{broken}"
-        judge.bad(
-            workload, seen=description, rule=_RULE, remedy=_remedy(workload), related=selecting, code="blocks-eviction"
-        )
-        return True
-    if error.status == 500 and "more than one PodDisruptionBudget" in error.message:
-        observation = f"the eviction of {name} is answered with 500: {error.message}"
+        observation = f"{eviction} is blocked (429): {error.why}{broken}"
+        report(seen=observation, remedy=_remedy(workload), code="blocks-eviction")
+    elif error.status == 500 and "more than one PodDisruptionBudget" in error.message:
         remedy = "only one PodDisruptionBudget may match a pod: delete the others, or make spec.selector disjoint"
-        judge.bad(workload, seen=observation, rule=_RULE, remedy=remedy, related=selecting, code="overlapping-budgets")
-        return True
-    return False
+        report(seen=f"{eviction} is answered with 500: {error.message}", remedy=remedy, code="overlapping-budgets")
+    else:
+        judge.unsure(workload, f"{eviction} was neither allowed nor blocked: {error}")
 
 
 def _remedy(workload: Workload) -> str:

@@ -21,6 +21,7 @@ from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding, Subject, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 from pytest_k8sha.faults.probes.tls_handshake import Certificate
 from pytest_k8sha.rules import permissions
@@ -147,11 +148,9 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     spec = ingress["spec"]
     entries = [(entry.get("hosts") or [], entry.get("secretName") or "") for entry in spec.get("tls") or []]
     secrets_by_host = grouped((host, secret) for hosts, secret in entries for host in hosts)
-    rest = [secret for hosts, secret in entries if not hosts]
-    if rest:
-        secrets_by_host |= {
-            host: rest for rule in spec.get("rules") or [{}] if (host := rule.get("host") or "") not in secrets_by_host
-        }
+    if rest := [secret for hosts, secret in entries if not hosts]:
+        rule_hosts = [rule.get("host") or "" for rule in spec.get("rules") or [{}]]
+        secrets_by_host |= {host: rest for host in rule_hosts if host not in secrets_by_host}
     load_balancers = value_at(ingress, "status.loadBalancer.ingress") or [{}]
     address = str(load_balancers[0].get("ip") or load_balancers[0].get("hostname") or "")
     for host, secrets in secrets_by_host.items():
@@ -212,8 +211,6 @@ def judge_hosts(
 def _presented_certificates(cluster: Cluster, tls_hosts: Sequence[TlsHost]) -> dict[tuple[str, str], Certificate]:
     """Returns the certificate that each address presents for each host. An address that fails the first handshake is
     not retried."""
-    from concurrent.futures import ThreadPoolExecutor
-
     sockets = {tls_host.endpoint: (tls_host.address, tls_host.port) for tls_host in tls_hosts}
 
     def handshake(endpoint: tuple[str, str]) -> Certificate | None:
@@ -223,11 +220,10 @@ def _presented_certificates(cluster: Cluster, tls_hosts: Sequence[TlsHost]) -> d
 
     endpoints = {(tls_host.endpoint, tls_host.host) for tls_host in tls_hosts if tls_host.address}
     first = list({endpoint[0]: endpoint for endpoint in sorted(endpoints)}.values())
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        certificates = dict(zip(first, pool.map(handshake, first), strict=True))
-        reached = {address for (address, _), certificate in certificates.items() if certificate}
-        remaining = sorted(endpoint for endpoint in endpoints - certificates.keys() if endpoint[0] in reached)
-        certificates |= dict(zip(remaining, pool.map(handshake, remaining), strict=True))
+    certificates = dict(zip(first, parallel_map(handshake, first, workers=AT_ONCE), strict=True))
+    reached = {address for (address, _), certificate in certificates.items() if certificate}
+    remaining = sorted(endpoint for endpoint in endpoints - certificates.keys() if endpoint[0] in reached)
+    certificates |= dict(zip(remaining, parallel_map(handshake, remaining, workers=AT_ONCE), strict=True))
     return {endpoint: certificate for endpoint, certificate in certificates.items() if certificate}
 
 
@@ -279,8 +275,7 @@ def judged(entrance: TlsHost, sight: CertificateSources, moment: datetime, minim
     if managed is None:
         return finding
     issuer = _issuer_of(managed)
-    problem = issuer.problem(managed, moment)
-    if problem is None:
+    if (problem := issuer.problem(managed, moment)) is None:
         return finding
     observation = f"{finding.seen}; {issuer.name}: {subject(managed)} is not Ready: {problem.message}"
     if not finding.is_passed:
@@ -318,19 +313,14 @@ def _check_validity(
         if not valid and managed and (issuer := _issuer_of(managed)).renews_in_time(managed, certificate, moment):
             valid, validity = True, f"{validity}, and {issuer.name} renews it in time"
     field = "tls.certificateRefs" if tls_host.is_listener else "spec.tls"
-    return Finding.that(
-        valid,
-        tls_host,
-        validity,
-        rule=f"it has a certificate for the host, valid now and for {minimum.total_seconds() / 86400:g} days from now",
-        remedy=(
-            "create a ReferenceGrant in the namespace of the Secret; AVL-SEL-002 gives its fields"
-            if tls_host.problem
-            else f"put a certificate for the host into the Secret that {field} names, and renew it automatically, "
-            "for example with cert-manager"
-        ),
-        code=code,
+    rule = f"it has a certificate for the host, valid now and for {minimum.total_seconds() / 86400:g} days from now"
+    remedy = (
+        "create a ReferenceGrant in the namespace of the Secret; AVL-SEL-002 gives its fields"
+        if tls_host.problem
+        else f"put a certificate for the host into the Secret that {field} names, and renew it automatically, "
+        "for example with cert-manager"
     )
+    return Finding.that(valid, tls_host, validity, rule=rule, remedy=remedy, code=code)
 
 
 def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certificate | str:
@@ -343,12 +333,10 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
     presented = sources.shown.get((tls_host.endpoint, host)) if host else None
     if presented and presented.is_for(host):
         return presented
+    observation = "this machine gets no certificate"
+    if presented:
+        observation = f"{tls_host.address} presents a certificate for {_hosts(presented)}"
     if not tls_host.serves_secrets:
-        observation = (
-            f"{tls_host.address} presents a certificate for {_hosts(presented)}"
-            if presented
-            else "this machine gets no certificate"
-        )
         name = tls_host.controller or "of no known class"
         problem = f"{observation}, and its controller ({name}) is not known to take its certificate from the Secret"
         raise Inconclusive(problem)
@@ -356,15 +344,10 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
     readable = (certificate for certificate in certificates if isinstance(certificate, Certificate))
     matching = next((certificate for certificate in readable if certificate.is_for(host)), None)
     if matching and presented:
-        raise Inconclusive(
-            f"{tls_host.address} presents a certificate for {_hosts(presented)}, and the Secret has one for the host: "
-            "its controller does not use it, or this machine reaches another server at that address"
-        )
-    why = (
-        certificate if isinstance(certificate, str) else f"its certificate is for {_hosts(certificate)}"
-        for certificate in certificates
-    )
-    return matching or "; ".join(why)
+        explanation = "its controller does not use it, or this machine reaches another server at that address"
+        raise Inconclusive(f"{observation}, and the Secret has one for the host: {explanation}")
+    reasons = (c if isinstance(c, str) else f"its certificate is for {_hosts(c)}" for c in certificates)
+    return matching or "; ".join(reasons)
 
 
 def _hosts(certificate: Certificate) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, value_at
 from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Subject
@@ -69,8 +69,7 @@ FINDERS: tuple[Finder, ...] = (find_by_annotation, find_by_address, find_by_labe
 
 
 def _load_balancer_addresses(obj: Object) -> set[str]:
-    ingresses = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
-    return {str(ingress.get("ip") or ingress.get("hostname")) for ingress in ingresses}
+    return {str(e.get("ip") or e.get("hostname")) for e in value_at(obj, "status.loadBalancer.ingress") or []}
 
 
 @dataclass(frozen=True)
@@ -102,12 +101,8 @@ def served_ingresses(
             continue
         service = controller(services, ingress, kind, more)
         if service is None:
-            name = kind["metadata"]["name"]
-            judge.unsure(
-                ingress,
-                f"the controller of class {name} was not found: name its Service in the annotation {SERVICE} of the "
-                "IngressClass",
-            )
+            remedy = f"name its Service in the annotation {SERVICE} of the IngressClass"
+            judge.unsure(ingress, f"the controller of class {kind['metadata']['name']} was not found: {remedy}")
             continue
         try:
             reachable.append(ServedIngress(ingress, service, _target(cluster, inventory, ingress, service)))
@@ -144,9 +139,7 @@ def lose_replica(
 ) -> None:
     """Kills the pods of each ingress controller in turn, while sending requests to every Ingress that it serves.
 
-    The finders in ``more`` are tried before `FINDERS` to find the Service of a controller.
-
-    Raises `NotEvaluated` if there is no Ingress.
+    The finders in ``more`` are tried before `FINDERS`. Raises `NotEvaluated` if there is no Ingress.
     """
     if not inventory.ingresses:
         raise NotEvaluated("there is no Ingress")

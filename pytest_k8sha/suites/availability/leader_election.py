@@ -1,5 +1,4 @@
-"""Leader election in the control plane: when a leader is killed, frozen or isolated, another instance takes over in
-time."""
+"""Leader election in the control plane: when a leader is killed, frozen or isolated, another takes over in time."""
 
 from __future__ import annotations
 
@@ -104,16 +103,12 @@ def candidates(
             remedy = f"start {name} with --leader-elect=true on each member"
             judge.bad(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="no-leader-lease")
         elif len(running) < 2:
-            judge.bad(
-                ObjectRef.for_name(name),
-                seen=f"{len(running)} running: no other instance could take over from {holder}",
-                remedy=f"run {name} on three members",
-                code="single-instance",
-            )
+            observation = f"{len(running)} running: no other instance could take over from {holder}"
+            remedy = f"run {name} on three members"
+            judge.bad(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="single-instance")
+        elif (member := faults.member_of(holder)) is None:
+            raise Inconclusive(f"cannot determine which member runs {holder}")
         else:
-            member = faults.member_of(holder)
-            if member is None:
-                raise Inconclusive(f"cannot determine which member runs {holder}")
             leaders.append(LeaderChange(name, holder, member, allowed))
     return leaders
 
@@ -173,13 +168,10 @@ def _await_running_leaders(cluster: Cluster, allowed: float) -> dict[str, dict[s
         vacant = any(lease and not _holder(lease) and faults.running(name) for name, lease in leases.items())
         return not vacant and all(member is None or member in faults.running(name) for name, member in holders.items())
 
-    read_leases = partial(control_plane.leader_leases, cluster)
-    try:
-        return eventually(
-            read_leases, what="the leaders are running", timeout=allowed, interval=0.3, accept=have_leaders
-        )
-    except WaitTimeout:
-        return read_leases()
+    read = partial(control_plane.leader_leases, cluster)
+    with suppress(WaitTimeout):
+        return eventually(read, what="the leaders are running", timeout=allowed, interval=0.3, accept=have_leaders)
+    return read()
 
 
 def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], float]:
@@ -258,15 +250,10 @@ def freeze_leaders(cluster: Cluster, judge: Judge, namespace: str, leaders: list
 
 
 def _judge_return(cluster: Cluster, judge: Judge, leader: LeaderChange, process: str, resumed_at: float) -> None:
-    """Checks that the old leader exits. It does so after client-go's renew deadline of 10 s; until then two instances
-    are active."""
-    wait_at_most(
-        lambda: cluster.faults.instance(leader.name, leader.member) != process,
-        timeout=leader.allowed,
-        interval=_POLL_INTERVAL,
-        growth=1.0,
-    )
-    restarted = cluster.faults.instance(leader.name, leader.member) != process
+    """Checks that the old leader exits, after client-go's renew deadline of 10 s. Until then two are active."""
+    instance = partial(cluster.faults.instance, leader.name, leader.member)
+    wait_at_most(lambda: instance() != process, timeout=leader.allowed, interval=_POLL_INTERVAL, growth=1.0)
+    restarted = instance() != process
     judge.that(
         restarted,
         f"{leader.name} that led before",
@@ -311,15 +298,12 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
     """Polls the Leases until each has a new holder. A failed read widens the error bar."""
 
     def all_replaced() -> bool:
-        for leader in leaders:
-            if leader.after:
-                continue
+        for leader in [leader for leader in leaders if not leader.after]:
             requested = clock.now()
             try:
-                lease = control_plane.leader_leases(cluster)[leader.name]
+                holder = _holder(control_plane.leader_leases(cluster)[leader.name])
             except RequestError:
                 continue
-            holder = _holder(lease)
             if holder and holder != leader.before:
                 leader.after, leader.hi = holder, clock.now() - leader.ended[0]
             else:
@@ -332,20 +316,15 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
 
 def _judge(judge: Judge, leader: LeaderChange) -> None:
     fault = FAULT_DESCRIPTIONS[leader.action]
+    outcome = f"and no other instance took over within {leader.lo:.1f} s"
     if leader.after:
-        observation = (
-            f"{leader.before} was {fault}, {leader.after} took over after {leader.lo:.1f} to {leader.hi:.1f} s"
-        )
-    else:
-        observation = f"{leader.before} was {fault}, and no other instance took over within {leader.lo:.1f} s"
+        outcome = f"{leader.after} took over after {leader.lo:.1f} to {leader.hi:.1f} s"
     duration = Interval(leader.lo, max(leader.lo, leader.hi) if leader.after else math.inf)
-    measure = f"{leader.name} {fault}, and replaced after"
-    subject = Subject(ObjectRef.for_name(leader.name))
-    MeasuredDuration(
-        subject, f"the leading {leader.name} is {fault}", duration, "takeover", leader.allowed, measure
-    ).judge(
+    subject, measure = Subject(ObjectRef.for_name(leader.name)), f"{leader.name} {fault}, and replaced after"
+    event = f"the leading {leader.name} is {fault}"
+    MeasuredDuration(subject, event, duration, "takeover", leader.allowed, measure).judge(
         judge,
-        seen=observation,
+        seen=f"{leader.before} was {fault}, {outcome}",
         rule=f"another instance takes over within {leader.allowed:.0f} s",
         remedy=f"run {leader.name} on three members with --leader-elect=true; see why the others do not take the Lease",
     )
@@ -356,15 +335,10 @@ def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: s
     try:
         node = canary.placed(cluster, namespace, nonce("after"))
     except WaitTimeout as error:
-        judge.bad(
-            "a new Deployment",
-            seen=canary.trouble(error),
-            rule="after the change of leaders a new Deployment gets its pod",
-            remedy="read the logs of the new leaders: they hold their Leases but do no work",
-            about=ObjectRef.for_name("Deployment"),
-            name="Deployment",
-            code="pod-not-scheduled",
-        )
+        subject, problem = Subject("a new Deployment", ObjectRef.for_name("Deployment")), canary.trouble(error)
+        rule = "after the change of leaders a new Deployment gets its pod"
+        remedy = "read the logs of the new leaders: they hold their Leases but do no work"
+        judge.bad(subject, seen=problem, rule=rule, remedy=remedy, name="Deployment", code="pod-not-scheduled")
         return
     judge.measure(measure, round(clock.now() - started_at, 2), "s")
     judge.ok("a new Deployment", f"its pod is ready on {node}")

@@ -87,15 +87,10 @@ class LossMeasurement:
         except K8shaError as error:
             self.judge.unsure(writes, str(error))
             return
-        self.judge.that(
-            loss.clean,
-            writes,
-            seen=str(loss),
-            rule="every acknowledged write is still stored, exactly once and unchanged",
-            remedy="make sure that etcd syncs to disk (no --unsafe-no-fsync); never start a member from an old disk",
-            name=name,
-            code="data-altered" if loss.altered else "writes-lost",
-        )
+        rule = "every acknowledged write is still stored, exactly once and unchanged"
+        remedy = "make sure that etcd syncs to disk (no --unsafe-no-fsync); never start a member from an old disk"
+        code = "data-altered" if loss.altered else "writes-lost"
+        self.judge.that(loss.clean, writes, seen=str(loss), rule=rule, remedy=remedy, name=name, code=code)
 
     @contextmanager
     def lost(self, goal: str, probe: Probe, experiment: Experiment) -> Iterator[Experiment]:

@@ -153,6 +153,5 @@ def judge_outage(judge: Judge, mesh: str, caller: str, replies: Sequence[Reply],
     judge.measure(f"{mesh}: failed requests of {caller}", len(failed), "requests")
     observation = f"{len(failed)} of {len(replies)} requests failed while the control plane was down for {seconds:g} s"
     description = f"{observation}: {summary(failed)}" if failed else observation
-    judge.that(
-        not failed, f"{mesh}: {caller}", seen=description, code="needs-control-plane", about=ObjectRef.for_name(mesh)
-    )
+    subject = Subject(f"{mesh}: {caller}", ObjectRef.for_name(mesh))
+    judge.that(not failed, subject, seen=description, code="needs-control-plane")

@@ -68,9 +68,8 @@ def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) 
             _require_ready(replicas)
             if len(replicas.pods) == 1:
                 observation = "it has one replica, so none can take over; it was not stopped"
-                judge.bad(
-                    _subject(replicas), seen=observation, remedy=replicas.component.scale_remedy, code="one-replica"
-                )
+                remedy = replicas.component.scale_remedy
+                judge.bad(_subject(replicas), seen=observation, remedy=remedy, code="one-replica")
                 continue
             with ClusterLock(cluster, "network", RESTART_TIMEOUT), _network(cluster, judge, namespace) as network:
                 _run(network, judge, replicas, limit)
@@ -115,7 +114,14 @@ def _run(network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limi
             failed = not _judge_takeover(cluster, judge, replicas, victim, fault.start, limit)
             steps = network.measure(limit)
         judge_steps(judge, replicas, name_of(victim), steps, baseline, limit)
-        if not _has_restarted(cluster, judge, replicas, victim) or failed or any(step.problem for step in steps):
+        try:
+            goal = "the replica is ready"
+            helper_pods.wait_for(cluster, [victim], what=goal, timeout=RESTART_TIMEOUT, until=is_serving)
+        except WaitTimeout as error:
+            remedy = f"read the log of pod {replicas.namespace}/{name_of(victim)}"
+            judge.bad(_subject(replicas, "restart"), seen=str(error), remedy=remedy, code="not-restarted")
+            return
+        if failed or any(step.problem for step in steps):
             return
 
 
@@ -174,16 +180,6 @@ def judge_steps(
             judge.bad(subject, seen=observation, remedy=replicas.component.loss_remedy, code=CODES[step.name])
     for name in list(baseline)[len(steps) :]:
         judge.skip(f"{replicas}: {name}", "the step before it failed")
-
-
-def _has_restarted(cluster: Cluster, judge: Judge, replicas: Replicas, victim: Object) -> bool:
-    try:
-        helper_pods.wait_for(cluster, [victim], what="the replica is ready", timeout=RESTART_TIMEOUT, until=is_serving)
-    except WaitTimeout as error:
-        remedy = f"read the log of pod {replicas.namespace}/{name_of(victim)}"
-        judge.bad(_subject(replicas, "restart"), seen=str(error), remedy=remedy, code="not-restarted")
-        return False
-    return True
 
 
 @check(

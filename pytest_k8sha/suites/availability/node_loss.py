@@ -9,11 +9,11 @@ StatefulSet must then wait, since a second pod with the same name could write be
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
 from pytest_k8sha.clusters.undo import Undo
@@ -82,6 +82,9 @@ class AffectedWorkload:
         old_uids = {pod.name: pod.uid for pod in self.pods}
         return [p for p in frame.of(self.workload) if p.name in old_uids and p.uid != old_uids[p.name]]
 
+    def is_recreated(self, frame: ClusterState) -> bool:
+        return {pod.name for pod in self.successors(frame)} >= {pod.name for pod in self.pods}
+
 
 @dataclass
 class NodeLossResult:
@@ -135,45 +138,38 @@ def kubelet(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *
     require_workloads(inventory)
     with suppress(Inconclusive, NotEvaluated):
         node = node or node_with_stateful_pods(inventory)
-    loss = _prepare(cluster, inventory, threshold, node)
-    with loss.traffic as traffic, loss.recorder, ExitStack() as stack:
+    node = node or choose_worker(inventory)
+    traffic = Traffic(cluster, service_frontends.fronts(inventory), threshold, avoid=[node])
+    loss = NodeLossResult(node, threshold, traffic, StateRecorder(cluster))
+    with traffic, loss.recorder, ExitStack() as stack:
         _record_affected(cluster, inventory, loss)
         traffic.touched = {str(affected.workload) for affected in loss.shares}
-        experiment = node_fault(
-            cluster, "node-stop-kubelet", "stop-kubelet", [loss.node], prove_within=threshold.within
-        )
+        experiment = node_fault(cluster, "node-stop-kubelet", "stop-kubelet", [node], prove_within=threshold.within)
         with experiment.running() as running:
             # Requests count only while the containers are running, not after the node is powered off.
             loss.began = running.report.injected[0]
             with traffic.fault("kubelet") as injected:
                 injected(*running.report.injected)
-                _until_replaced(loss)
+                awaited = [s for s in loss.shares if s.tolerated is not None and s.tolerated <= threshold.within]
+                loss.recorder.until(  # only for the pods that the cluster can replace by itself
+                    lambda state: all(s.left(state) and (s.stateful or s.whole(state, node)) for s in awaited),
+                    timeout=max(1.0, threshold.within - (clock.now() - loss.began)),
+                    what="the pods of the lost node are replaced",
+                )
                 running.hold(HOLD_BEFORE_TAINT)
             traffic.stop()
-            stateful = [s for s in loss.shares if s.stateful]
-            if stateful:
-                stack.callback(cluster.faults.resume_heartbeat, loss.node)  # restoring the kubelet needs it too
-                cluster.faults.stop_heartbeat(loss.node)
-                _taint_out_of_service(cluster, loss, stateful)
+            if stateful := [s for s in loss.shares if s.stateful]:
+                stack.callback(cluster.faults.resume_heartbeat, node)  # restoring the kubelet needs it too
+                cluster.faults.stop_heartbeat(node)
+                with _tainted_out_of_service(cluster, loss):
+                    loss.recorder.until(
+                        lambda state: all(s.is_recreated(state) for s in stateful),
+                        timeout=RECREATE_TIMEOUT,
+                        what="the StatefulSet pods are recreated",
+                    )
+                    loss.claims_after = {k: v for s in stateful for k, v in _claims(cluster, s).items()}
         loss.ended = clock.now()
     return loss
-
-
-def _taint_out_of_service(cluster: Cluster, loss: NodeLossResult, stateful: Sequence[AffectedWorkload]) -> None:
-    """Adds the out-of-service taint and waits until the node's StatefulSet pods are recreated."""
-    with _OutOfServiceTaint(cluster, loss):
-        loss.recorder.until(
-            lambda state: all({p.name for p in s.successors(state)} >= {p.name for p in s.pods} for s in stateful),
-            timeout=RECREATE_TIMEOUT,
-            what="the StatefulSet pods are recreated",
-        )
-        loss.claims_after = {k: v for s in stateful for k, v in _claims(cluster, s).items()}
-
-
-def _prepare(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, node: str) -> NodeLossResult:
-    name = node or choose_worker(inventory)
-    frontends = service_frontends.fronts(inventory)
-    return NodeLossResult(name, threshold, Traffic(cluster, frontends, threshold, avoid=[name]), StateRecorder(cluster))
 
 
 def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResult) -> None:
@@ -199,42 +195,21 @@ def _claims(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
     return {f"{affected.workload.namespace}/{n}": c["metadata"]["uid"] if c else "" for n, c in claims.items()}
 
 
-def _until_replaced(loss: NodeLossResult) -> None:
-    """Waits for the replacement of the pods that the cluster can replace by itself."""
-    awaited = [s for s in loss.shares if s.tolerated is not None and s.tolerated <= loss.threshold.within]
-    loss.recorder.until(
-        lambda state: all(s.left(state) and (s.stateful or s.whole(state, loss.node)) for s in awaited),
-        timeout=max(1.0, loss.threshold.within - (clock.now() - loss.began)),
-        what="the pods of the lost node are replaced",
-    )
-
-
-class _OutOfServiceTaint:
-    """Taints the node out-of-service during the block. The journal records how to remove the taint."""
-
-    def __init__(self, cluster: Cluster, loss: NodeLossResult) -> None:
-        self._cluster, self._loss, self._entry = cluster, loss, 0
-        self._kept: list[dict[str, Any]] = []
-
-    def __enter__(self) -> None:
-        taints = self._cluster.resource("v1", "Node").get(self._loss.node)["spec"].get("taints") or []
-        # Taints for node conditions belong to the node controller, which sets them again as needed.
-        self._kept = [t for t in taints if not t["key"].startswith(PASSING)]
-        rollback = Undo("PATCH", f"/api/v1/nodes/{self._loss.node}", {"spec": {"taints": self._kept}}, MERGE)
-        self._entry = undo.begin(self._cluster, f"Node {self._loss.node}", [rollback])
-        self._loss.declared = clock.now()
-        try:
-            self._taint([*taints, dict(OUT_OF_SERVICE)])
-        except BaseException:  # the taint may have been applied anyway
-            self.__exit__()
-            raise
-
-    def __exit__(self, *_: object) -> None:
-        self._taint(self._kept)
-        undo.end(self._cluster, self._entry)
-
-    def _taint(self, taints: list[dict[str, Any]]) -> None:
-        self._cluster.resource("v1", "Node").patch(self._loss.node, {"spec": {"taints": taints}})
+@contextmanager
+def _tainted_out_of_service(cluster: Cluster, loss: NodeLossResult) -> Iterator[None]:
+    """The journal records how to remove the taint."""
+    nodes = cluster.resource("v1", "Node")
+    taints = nodes.get(loss.node)["spec"].get("taints") or []
+    # Taints for node conditions belong to the node controller, which sets them again as needed.
+    rollback = {"spec": {"taints": [t for t in taints if not t["key"].startswith(PASSING)]}}
+    entry = undo.begin(cluster, f"Node {loss.node}", [Undo("PATCH", f"/api/v1/nodes/{loss.node}", rollback, MERGE)])
+    loss.declared = clock.now()
+    try:  # a patch that fails may have been applied anyway
+        nodes.patch(loss.node, {"spec": {"taints": [*taints, dict(OUT_OF_SERVICE)]}})
+        yield
+    finally:
+        nodes.patch(loss.node, rollback)
+        undo.end(cluster, entry)
 
 
 @_check(
@@ -260,12 +235,9 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
         early = loss.moment(lambda state, s=affected: bool(s.successors(state)))  # type: ignore[misc]
         declared = math.inf if loss.declared is None else loss.declared - loss.began
         if early.hi is not None and early.hi <= declared:
-            duplicate_nodes = {
-                p.name: p.node for f in loss.recorder.within(loss.began, loss.declared) for p in affected.successors(f)
-            }
-            duplicates = ", ".join(
-                f"{name} on {node or 'no node yet'}" for name, node in sorted(duplicate_nodes.items())
-            )
+            states = loss.recorder.within(loss.began, loss.declared)
+            nodes = {pod.name: pod.node for state in states for pod in affected.successors(state)}
+            duplicates = ", ".join(f"{name} on {node or 'no node yet'}" for name, node in sorted(nodes.items()))
             judge.bad(
                 affected.workload,
                 seen=f"{early} there was a second {duplicates}, while the containers of the first on {loss.node} were "
@@ -288,26 +260,22 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
             observation = f"no state was recorded in the {loss.declared - last:.0f} s before the node was declared lost"
             judge.unsure(affected.workload, observation)
             continue
-        recreated = loss.moment(
-            lambda state, s=affected: {p.name for p in s.successors(state)} >= {p.name for p in s.pods},  # type: ignore[misc]
-            since=loss.declared,
-        )
-        kept = {name: uid for name, uid in affected.claims.items() if loss.claims_after.get(name) == uid}
-        rule = (
-            f"once its node is declared lost, a pod is recreated with its name and claim within {RECREATE_TIMEOUT:g} s"
-        )
-        names = ", ".join(sorted(pod.name for pod in affected.pods))
-        name = f"{affected.workload} free after the declaration"
-        duration = MeasuredDuration.until(
-            recreated, affected.workload, f"{loss.node} is declared lost", "freed", RECREATE_TIMEOUT, name
-        )
-        (duration.judge if kept == affected.claims else duration.missed)(
-            judge,
-            seen=f"{names}: one pod per name until the node was declared lost, "
-            f"{recreated.describe('recreated')}, "
-            f"{len(kept)} of {len(affected.claims)} claims kept",
-            rule=rule,
-        )
+        _judge_recreation(judge, loss, affected)
+
+
+def _judge_recreation(judge: Judge, loss: NodeLossResult, affected: AffectedWorkload) -> None:
+    workload, recreated = affected.workload, loss.moment(affected.is_recreated, since=loss.declared)
+    kept = {name: uid for name, uid in affected.claims.items() if loss.claims_after.get(name) == uid}
+    names = ", ".join(sorted(pod.name for pod in affected.pods))
+    fault, name = f"{loss.node} is declared lost", f"{workload} free after the declaration"
+    duration = MeasuredDuration.until(recreated, workload, fault, "freed", RECREATE_TIMEOUT, name)
+    rule = f"once its node is declared lost, a pod is recreated with its name and claim within {RECREATE_TIMEOUT:g} s"
+    (duration.judge if kept == affected.claims else duration.missed)(
+        judge,
+        seen=f"{names}: one pod per name until the node was declared lost, {recreated.describe('recreated')}, "
+        f"{len(kept)} of {len(affected.claims)} claims kept",
+        rule=rule,
+    )
 
 
 def _inconclusive_reason(loss: NodeLossResult, affected: AffectedWorkload) -> str:

@@ -229,27 +229,23 @@ def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, thre
 
 
 def _probe(cluster: Cluster, target: Target, threshold: TrialThreshold) -> Probe:
-    return availability(
-        target, rate=RATE, timeout=TIMEOUT, objective=threshold.objective_text, journal=cluster.guard.journal
-    )
+    objective = threshold.objective_text
+    return availability(target, rate=RATE, timeout=TIMEOUT, objective=objective, journal=cluster.guard.journal)
 
 
 def _deny_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, probe: Probe) -> float | None:
-    """Denies all connections to a pod with a NetworkPolicy. Returns when it was enforced, or None if the pod still
-    responds."""
+    """Denies all connections to a pod with a NetworkPolicy. Returns when that took effect; None if it did not."""
     spec = {"podSelector": {"matchLabels": target_pod.labels}, "policyTypes": ["Ingress"]}
-    cluster.resource("networking.k8s.io/v1", "NetworkPolicy").create(
-        {"metadata": {"name": target_pod.labels[LABEL]}, "spec": spec}, namespace
-    )
+    policy = {"metadata": {"name": target_pod.labels[LABEL]}, "spec": spec}
+    cluster.resource("networking.k8s.io/v1", "NetworkPolicy").create(policy, namespace)
 
     def enforced() -> bool:
         samples = probe.samples()
         last = max(s.sent for s in samples if s.ok)
         return any(s.outcome is Outcome.TIMEOUT and s.sent > last + ENFORCED_AFTER for s in samples)
 
-    if not wait_at_most(enforced, goal="the NetworkPolicy is enforced", timeout=POLICY_TIMEOUT, interval=0.2, growth=1):
-        return None
-    return clock.now()
+    goal = "the NetworkPolicy is enforced"
+    return clock.now() if wait_at_most(enforced, goal=goal, timeout=POLICY_TIMEOUT, interval=0.2, growth=1) else None
 
 
 def _allow_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, probe: Probe) -> float:
@@ -267,15 +263,9 @@ def _disrupt_agents(
 ) -> Report:
     """Kills or deletes the agents, and waits until as many new ones are ready."""
     namespaces, names = ({pod["metadata"][key] for pod in node_agents} for key in ("namespace", "name"))
+    title, risks, limit = f"network-agents-{action}", ["system", *CHECK_RISKS, "empty"], threshold.within
     experiment = pod_fault(
-        cluster,
-        f"network-agents-{action}",
-        action,
-        namespaces,
-        names,
-        accept=["system", *CHECK_RISKS, "empty"],
-        prove_within=threshold.within,
-        recover_within=threshold.within,
+        cluster, title, action, namespaces, names, accept=risks, prove_within=limit, recover_within=limit
     )
     old = {container_id for pod in agents(cluster).get(node, []) for container_id in _container_ids(pod)}
     with experiment.judged(judge) as live:
@@ -290,15 +280,11 @@ def _disrupt_agents(
                 describe=lambda ready: f"{len(ready)} of {len(node_agents)}",
             )
         except WaitTimeout as error:
-            judge.bad(
-                f"the agents of node {node}",
-                seen=f"{ACTIONS[action]}, and {error.last} are ready again after {error.waited:.0f} s",
-                rule=f"network agents are ready again within {threshold.within:g} s ({threshold.source})",
-                remedy="see the events and the log of the DaemonSet's pod on that node",
-                name=f"Node {node}",
-                code="network-agents-not-ready",
-                about=ObjectRef("Node", node),
-            )
+            subject = Subject(f"the agents of node {node}", ObjectRef("Node", node))
+            problem = f"{ACTIONS[action]}, and {error.last} are ready again after {error.waited:.0f} s"
+            rule = f"network agents are ready again within {limit:g} s ({threshold.source})"
+            remedy, name = "see the events and the log of the DaemonSet's pod on that node", f"Node {node}"
+            judge.bad(subject, seen=problem, rule=rule, remedy=remedy, name=name, code="network-agents-not-ready")
         live.hold(OBSERVE_SECONDS)
     return live.report
 
@@ -335,10 +321,7 @@ def _judge_policy(
     elif not denied:
         judge.unsure(subject, f"none of {len(attempted)} requests that it forbids timed out, as dropped requests do")
     elif not any(s.ok and s.sent > removed_at for s in samples):
-        judge.unsure(
-            subject,
-            f"{denied} requests that it forbids timed out, but so did all requests for {POLICY_TIMEOUT:g} s after "
-            "it was deleted: the pod itself may have been down",
-        )
+        observation = f"{denied} requests that it forbids timed out, but so did all requests for {POLICY_TIMEOUT:g} s"
+        judge.unsure(subject, f"{observation} after it was deleted: the pod itself may have been down")
     else:
         judge.ok(subject, f"none of {len(attempted)} requests that it forbids was answered until it was deleted")

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -68,8 +69,7 @@ def choose_targets(inventory: Inventory) -> list[PodTarget]:
     that runs are repeatable."""
     targets = []
     for workload in inventory.scalable:
-        ready = sorted(p["metadata"]["name"] for p in inventory.pods_of(workload) if is_ready(p))
-        if ready:
+        if ready := sorted(p["metadata"]["name"] for p in inventory.pods_of(workload) if is_ready(p)):
             serving = next((str(c["name"]) for c in inventory.serving(workload) if c not in workload.sidecars), "")
             targets.append(PodTarget(workload, ready[0], container=serving))
     return targets
@@ -101,6 +101,11 @@ def confirmed_targets(judge: Judge, selected: Sequence[PodTarget], targets: Iter
         if candidate not in confirmed:
             judge.unsure(candidate.workload, f"its pod {candidate.name} was already gone before the fault was injected")
     return confirmed
+
+
+def await_replicas(recorder: StateRecorder, targets: Sequence[PodTarget], action: str, timeout: float) -> None:
+    goal = "all replicas of every workload are ready again"
+    recorder.until(lambda state: all(target.whole(state, action) for target in targets), timeout=timeout, what=goal)
 
 
 @_check(
@@ -152,11 +157,7 @@ def remove(
             started_at = removal.report.injected[0]
             targets = confirmed_targets(judge, targets, removal.report.targets)
             traffic.touched = {str(target.workload) for target in targets}
-            recorder.until(
-                lambda state: all(target.whole(state, action) for target in targets),
-                timeout=threshold.within,
-                what="all replicas of every workload are ready again",
-            )
+            await_replicas(recorder, targets, action, threshold.within)
         transitions = [recorder.moment(partial(target.whole, action=action), since=started_at) for target in targets]
     for target, transition in zip(targets, transitions, strict=True):
         _judge_recovery(judge, target, transition, threshold, recorder.last, action)
@@ -181,11 +182,9 @@ def _target_affine_pod(judge: Judge, traffic: Traffic, state: ClusterState, targ
             if str(target.workload) == str(frontend.workload):
                 target.name = affine_pod or target.name
         if not affine_pod:
-            judge.unsure(
-                frontend,
-                "it pins a client to one pod, which may not be the one that is stopped: specify where its "
-                f"responses name their pod with the annotation {service_frontends.INSTANCE}",
-            )
+            problem = "it pins a client to one pod, which may not be the one that is stopped"
+            remedy = f"specify where its responses name their pod with the annotation {service_frontends.INSTANCE}"
+            judge.unsure(frontend, f"{problem}: {remedy}")
 
 
 def _judge_recovery(
@@ -211,13 +210,11 @@ def _judge_recovery(
 def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Iterable[PodTarget]) -> None:
     """Reports the ``workloads`` that have no target: skipped if scaled to 0, otherwise inconclusive."""
     names = {str(t.workload) for t in targets}
-    for workload in workloads:
-        if str(workload) in names:
-            continue
-        if not workload.replicas:
-            judge.skip(workload, "it is scaled to 0", code="scaled-to-zero")
-        else:
+    for workload in (workload for workload in workloads if str(workload) not in names):
+        if workload.replicas:
             judge.unsure(workload, "it has no ready pod to stop")
+        else:
+            judge.skip(workload, "it is scaled to 0", code="scaled-to-zero")
 
 
 @_check(
@@ -245,9 +242,7 @@ def unready(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tri
     served = {str(frontend.workload) for frontend in frontends}
     targets = {str(t.workload): t for t in choose_targets(inventory) if str(t.workload) in served}
     report_untouched(judge, [w for w in inventory.scalable if str(w) in served], targets.values())
-    backends = [
-        (frontend, targets[str(frontend.workload)]) for frontend in frontends if str(frontend.workload) in targets
-    ]
+    backends = [(front, targets[str(front.workload)]) for front in frontends if str(front.workload) in targets]
     if not backends:
         return
     freeze = experiment(cluster, "unready", "freeze", [*targets.values()], threshold)
@@ -257,9 +252,7 @@ def unready(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tri
         with freeze.judged(judge):
             started_at = freeze.report.injected[0]
             frozen = confirmed_targets(judge, [*targets.values()], freeze.report.targets)
-            frozen_pods = [
-                (frontend, target.pod) for frontend, target in backends if target.pod is not None and target in frozen
-            ]
+            frozen_pods = [(front, t.pod) for front, t in backends if t.pod is not None and t in frozen]
             recorder.until(
                 lambda state: all(pod.uid not in _endpoints(state, frontend) for frontend, pod in frozen_pods),
                 timeout=threshold.within,
@@ -295,41 +288,30 @@ def _judge_unready(
     started_at, thawed = times
     removed = recorder.moment(lambda state: pod.uid not in _endpoints(state, frontend), since=started_at)
     restored = recorder.moment(lambda state: pod.uid in _endpoints(state, frontend), since=thawed)
-    restarts = max(
-        (f.pods[pod.uid].restarts for f in recorder.within(started_at) if pod.uid in f.pods), default=pod.restarts
-    )
-    name = f"{frontend} leaves a silent pod out"
-    verdict = MeasuredDuration.until(removed, frontend, "a pod falls silent", "excluded", threshold.within, name).judge(
-        judge,
-        seen=f"{pod.name} did not respond, and was still sent requests: "
-        f"{removed.describe('removed from the endpoints')}",
-        rule=f"an unresponsive pod leaves the endpoints within {threshold.within:g} s ({threshold.source})",
-        remedy="give the serving container a readinessProbe that sends it a request, with a short periodSeconds",
-    )
-    if verdict is Verdict.FAILED:
+    counts = (state.pods[pod.uid].restarts for state in recorder.within(started_at) if pod.uid in state.pods)
+    restarts = max(counts, default=pod.restarts)
+    name, removal = f"{frontend} leaves a silent pod out", removed.describe("removed from the endpoints")
+    duration = MeasuredDuration.until(removed, frontend, "a pod falls silent", "excluded", threshold.within, name)
+    observation = f"{pod.name} did not respond, and was still sent requests: {removal}"
+    rule = f"an unresponsive pod leaves the endpoints within {threshold.within:g} s ({threshold.source})"
+    remedy = "give the serving container a readinessProbe that sends it a request, with a short periodSeconds"
+    if duration.judge(judge, seen=observation, rule=rule, remedy=remedy) is Verdict.FAILED:
         return
+    history = f"{pod.name} was removed from the endpoints {removed}"
     if pod.uid in kills or restarts > pod.restarts:
         reason = kills.get(pod.uid) or f"{restarts - pod.restarts} restarts"
-        observation = f"{pod.name} was removed from the endpoints {removed}, and restarted at the same time: {reason}"
+        observation = f"{history}, and restarted at the same time: {reason}"
         rule = "a briefly unresponsive pod is removed from the endpoints and added again, not restarted"
         remedy = "make livenessProbe slower than readinessProbe (failureThreshold, periodSeconds), or less strict"
         judge.bad(frontend, seen=observation, rule=rule, remedy=remedy, code="restarted-by-liveness-probe")
         return
-    judge.that(
-        restored.hi is not None,
-        frontend,
-        seen=f"{pod.name} was removed from the endpoints {removed}, {restored.describe('added again')}, not restarted",
-        rule="a pod that responds again is added to the endpoints again",
-        code="endpoint-not-restored",
-    )
+    observation = f"{history}, {restored.describe('added again')}, not restarted"
+    rule = "a pod that responds again is added to the endpoints again"
+    judge.that(restored.hi is not None, frontend, seen=observation, rule=rule, code="endpoint-not-restored")
 
 
 def liveness_kills(cluster: Cluster, uids: set[str]) -> dict[str, str]:
     """Returns the kubelet's event messages for containers killed by a liveness probe, by pod UID."""
     events = cluster.resource("v1", "Event").list(fields="reason=Killing")
-    messages = {}
-    for event in events:
-        uid = (event.get("involvedObject") or {}).get("uid", "")
-        if uid in uids and "liveness" in str(event.get("message", "")):
-            messages[uid] = redact_text(event["message"])
-    return messages
+    messages = ((value_at(event, "involvedObject.uid"), str(event.get("message", ""))) for event in events)
+    return {uid: redact_text(message) for uid, message in messages if uid in uids and "liveness" in message}

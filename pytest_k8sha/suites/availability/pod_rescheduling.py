@@ -6,6 +6,7 @@ evaluated by how long that pod is missing.
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -46,8 +47,7 @@ _POLL_INTERVAL = 0.15
 
 @dataclass
 class AffectedWorkload:
-    """A workload with pods on the lost node: their names, their longest toleration of the loss, and the
-    observations."""
+    """A workload with pods on the lost node: their names, their longest toleration of the loss, and observations."""
 
     name: str
     workload: Workload | None
@@ -138,7 +138,6 @@ class Rescheduling:
         self.engine = _NotReadyTimer(cluster)
 
     def run(self) -> None:
-        """Injects the fault and measures the recovery."""
         cluster, domain = self._loss.cluster, self._loss.place
         noticed = NOT_READY_TIMEOUT + NODE_EVICTION_INTERVAL * (len(domain.nodes) - 1)
         experiment = node_fault(
@@ -169,20 +168,15 @@ class Rescheduling:
                 judge.measure(f"{domain.sort} back after its loss", round(seconds, 2), "s")
             else:
                 judge.unsure(domain, f"it did not come back: {(steady if recover.ok else recover).said}")
-        _await_replicas(self._loss.cluster, self._loss.inventory, [s.workload for s in self._subjects if s.workload])
+        cluster, inventory = self._loss.cluster, self._loss.inventory
+        lost = [subject.workload for subject in self._subjects if subject.workload]
 
+        def all_ready() -> bool:  # as the next check requires
+            _refresh_pods(cluster, inventory)
+            return all(sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas for workload in lost)
 
-def _await_replicas(cluster: Cluster, inventory: Inventory, lost: list[Workload]) -> None:
-    """Waits up to `READY_TIMEOUT` seconds until the affected workloads have all replicas again, as the next check
-    requires."""
-
-    def all_ready() -> bool:
-        inventory.pods = cluster.resource("v1", "Pod").list()
-        inventory.replica_sets = cluster.resource("apps/v1", "ReplicaSet").list()
-        return all(sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas for workload in lost)
-
-    wait_at_most(all_ready, goal="all replicas are ready again", timeout=READY_TIMEOUT, interval=_POLL_INTERVAL)
-    cluster.snapshot.forget()
+        wait_at_most(all_ready, goal="all replicas are ready again", timeout=READY_TIMEOUT, interval=_POLL_INTERVAL)
+        cluster.snapshot.forget()
 
 
 def incomplete_workloads(inventory: Inventory, nodes: Container[str]) -> dict[str, str]:
@@ -200,20 +194,18 @@ def _await_incomplete(cluster: Cluster, inventory: Inventory, nodes: Container[s
     """Returns `incomplete_workloads` after waiting up to `READY_TIMEOUT` seconds for them. Updates the inventory."""
 
     def poll() -> dict[str, str]:
-        inventory.pods = cluster.resource("v1", "Pod").list()
-        inventory.replica_sets = cluster.resource("apps/v1", "ReplicaSet").list()
+        _refresh_pods(cluster, inventory)
         return incomplete_workloads(inventory, nodes)
 
-    try:
-        return eventually(
-            poll,
-            what="all replicas are ready",
-            timeout=READY_TIMEOUT,
-            interval=_POLL_INTERVAL,
-            accept=lambda incomplete: not incomplete,
-        )
-    except WaitTimeout:
-        return poll()
+    with suppress(WaitTimeout):
+        goal = "all replicas are ready"
+        return eventually(poll, what=goal, timeout=READY_TIMEOUT, interval=_POLL_INTERVAL, accept=operator.not_)
+    return poll()
+
+
+def _refresh_pods(cluster: Cluster, inventory: Inventory) -> None:
+    inventory.pods = cluster.resource("v1", "Pod").list()
+    inventory.replica_sets = cluster.resource("apps/v1", "ReplicaSet").list()
 
 
 def _other_node_conditions(cluster: Cluster, lost: Container[str]) -> dict[str, str]:
@@ -240,11 +232,8 @@ class _Loss:
     def await_replacements(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
         tracked, awaited = [control, *subjects], [s for s in subjects if not s.tolerates_loss(self.allowed)]
         # Always wait for the canary, which is the positive control.
-        self._wait(
-            lambda: control.done,
-            max(self._remaining, NODE_EVICTION_INTERVAL * len(self.place.nodes) + SCHEDULING_TIMEOUT),
-            tracked,
-        )
+        canary_timeout = NODE_EVICTION_INTERVAL * len(self.place.nodes) + SCHEDULING_TIMEOUT
+        self._wait(lambda: control.done, max(self._remaining, canary_timeout), tracked)
         if control.done:
             self._wait(lambda: all(s.gone for s in awaited), self._remaining, tracked)
             self._wait(lambda: all(s.done for s in awaited), min(SCHEDULING_TIMEOUT, self._remaining), tracked)
@@ -252,20 +241,18 @@ class _Loss:
             self._wait(lambda: all(s.done or (no_autoscaler and s.waiting) for s in awaited), self._remaining, tracked)
 
     def judge_all(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
-        control_passed = self.judge.control(
-            control.done, f"a canary on {self.place} that tolerates its loss for 1 s is replaced"
-        )
-        if control_passed:
+        description = f"a canary on {self.place} that tolerates its loss for 1 s is replaced"
+        if self.judge.control(control.done, description):
             self.measure("canary replaced after", control.replaced)
         now = _other_node_conditions(self.cluster, self.place.nodes)
         changed = {name: now.get(name, "gone") for name, was in self.others.items() if now.get(name, "gone") != was}
-        for subject in subjects if control_passed else ():
+        for subject in subjects if control.done else ():
             if changed and not subject.done and subject.tolerated is not None:
                 details = ", ".join(f"{name} ({readiness})" for name, readiness in sorted(changed.items()))
                 self.judge.unsure(subject.name, f"the readiness of other nodes changed meanwhile: {details}")
-                continue
-            self._judge(subject)
-        if control_passed and not subjects:
+            else:
+                self._judge(subject)
+        if control.done and not subjects:
             self.judge.ok("the canary", f"no workload had a pod on {self.place}; replaced {control.replaced}")
 
     @property
@@ -311,13 +298,16 @@ class _Loss:
     def _judge(self, subject: AffectedWorkload) -> None:
         judge, where = self.judge, f"its pod on {self.place}"
         progress = f"{where}: {subject.evicted.describe('evicted')}, {subject.replaced.describe('replaced')}"
+        rule = f"the pods of a lost {self.place.sort} are evicted, and replaced within {self.allowed:g} s of its loss"
+        fault, name = f"{'' if self.place.zone else 'node '}{self.place} is lost", f"{subject.name} replaced after"
+        duration = MeasuredDuration.until(subject.replaced, subject.name, fault, "replaced", self.allowed, name)
         if subject.tolerates_loss(self.allowed) and not subject.gone:
             how_long = "for ever" if subject.tolerated is None else f"for {subject.tolerated:g} s"
-            self._duration(subject).missed(
+            duration.missed(
                 judge,
                 seen=f"{where} tolerates {UNREACHABLE} {how_long}: {subject.evicted.describe('evicted')}, and "
                 "the canary was replaced",
-                rule=self._rule,
+                rule=rule,
                 remedy="limit the toleration in spec.template.spec.tolerations to the key of your taint, or lower its "
                 "tolerationSeconds; one with operator Exists alone tolerates everything",
             )
@@ -336,27 +326,17 @@ class _Loss:
                 code="no-ready-replica",
             )
         elif subject.gone and subject.replaced.hi is None and subject.waiting:
-            self._duration(subject).missed(
+            duration.missed(
                 judge,
                 seen=f"{progress}: {subject.waiting}",
-                rule=self._rule,
+                rule=rule,
                 remedy="leave room for a replacement: nodeTaintsPolicy: Honor in "
                 "spec.template.spec.topologySpreadConstraints, spare capacity, no spec.template.spec.nodeSelector "
                 "for one node",
             )
         else:
             remedy = "lower the tolerationSeconds of the pods, and check how long a new pod takes to become ready"
-            self._duration(subject).judge(judge, seen=progress, rule=self._rule, remedy=remedy)
-
-    @property
-    def _rule(self) -> str:
-        return f"the pods of a lost {self.place.sort} are evicted, and replaced within {self.allowed:g} s of its loss"
-
-    def _duration(self, subject: AffectedWorkload) -> MeasuredDuration:
-        fault = f"{'' if self.place.zone else 'node '}{self.place} is lost"
-        return MeasuredDuration.until(
-            subject.replaced, subject.name, fault, "replaced", self.allowed, f"{subject.name} replaced after"
-        )
+            duration.judge(judge, seen=progress, rule=rule, remedy=remedy)
 
     def measure(self, name: str, transition: ObservedTransition, since: float = 0.0) -> None:
         if transition.hi is not None:

@@ -102,9 +102,8 @@ class PowerLosses:
         sharing, rescheduling = self._sharing(cluster, inventory, zones.choose(inventory).nodes), None
         if sharing:
             with suppress(K8shaError):  # requests need no canary; the other checks report the error when they run
-                rescheduling = Rescheduling(
-                    cluster, namespace, replace(inventory), dict(sharing.values()), self._allowed
-                )
+                judges = dict(sharing.values())
+                rescheduling = Rescheduling(cluster, namespace, replace(inventory), judges, self._allowed)
         zones.lose(cluster, judge, inventory, threshold, rescheduling)
         if rescheduling:
             self._store_results(cluster, sharing)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.errors import SystemAbsent
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.lint import skipped, text_files
 from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
     import re
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.text_files import TextFormat
     from pytest_k8sha.rules.workloads.objects import Object
@@ -45,10 +45,9 @@ def judge_files(
             judge.skip(ObjectRef("ConfigMap", name, namespace), "a workload mounts it, but it does not exist")
     for config_maps in by_namespace.values():
         checked, mistakes = text_files.lint_config_maps(config_maps.values(), [text_format])
-        names, by_name = {name_of(obj) for obj in checked}, dict[str, list["Finding"]]()
-        for mistake in mistakes:
-            if severity_of(mistake) == "error" or mistake.code in warnings:
-                by_name.setdefault(name_of(source_of(mistake).obj), []).append(mistake)
+        names = {name_of(obj) for obj in checked}
+        failing = (mistake for mistake in mistakes if severity_of(mistake) == "error" or mistake.code in warnings)
+        by_name = grouped((name_of(source_of(mistake).obj), mistake) for mistake in failing)
         for name, config_map in config_maps.items():
             errors, unchecked = by_name.get(name, []), text_files.unchecked_in(config_map, [text_format])
             reasons = "; ".join(f"{key}: {reason}" for key, reason in unchecked.items() if reason != skipped.TEMPLATE)

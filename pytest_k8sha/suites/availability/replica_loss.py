@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
@@ -113,15 +114,10 @@ def _lose(
 ) -> None:
     """Stops one pod behind each Service at the same time, and evaluates each subject by its own responses."""
     running: list[tuple[ReplicaSequence, Probe]] = []
+    new_probe = partial(availability, objective=threshold.objective_text, journal=cluster.guard.journal)
     with Measurement() as measurement:
         for sequence in sequences:
-            probe = availability(
-                sequence.asked.target,
-                rate=sequence.asked.rate,
-                timeout=sequence.asked.timeout,
-                objective=threshold.objective_text,
-                journal=cluster.guard.journal,
-            )
+            probe = new_probe(sequence.asked.target, rate=sequence.asked.rate, timeout=sequence.asked.timeout)
             try:
                 running.append((sequence, measurement.add_probe(probe)))
             except Inconclusive as error:

@@ -61,13 +61,11 @@ class Restarts:
         judge.add(self.skipped)
 
     def admission(self) -> Admission:
-        cluster = self.cluster
-        source = _source(cluster)
-        version = (
-            source.version
-            if source
-            else cluster.snapshot.derived("gitVersion", lambda: cluster.client.get("/version")["gitVersion"])
-        )
+        cluster, source = self.cluster, _source(self.cluster)
+        if source:
+            version = source.version
+        else:
+            version = cluster.snapshot.derived("gitVersion", lambda: cluster.client.get("/version")["gitVersion"])
         dry_run = partial(cluster.resource("v1", "Pod").create, dry_run=True)
         return Admission(
             self.lookup,

@@ -92,9 +92,7 @@ def check_unpullable_image(cluster: Cluster, present: Inventory, demands: Thresh
 def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
     """Rolls out an init container with an unpullable image to every Deployment behind a Service, then rolls it back,
     under traffic. The result is inconclusive for a Deployment in which no pod waits for the image."""
-    workloads, frontends = _select_workloads(
-        judge, inventory, lambda workload: update_obstacle(workload) or _rollback_obstacle(workload)
-    )
+    workloads, frontends = _select_workloads(judge, inventory, _rollback_obstacle)
     if not workloads:
         return
     with (
@@ -104,11 +102,9 @@ def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Invento
         traffic.fault("an image that cannot be pulled"),
     ):
         rollouts, started = updates.roll_out_unpullable_image(recorder), clock.now()
+        earliest = started + MIN_STALL_SECONDS
         recorder.until(
-            lambda state: (
-                state.asked > started + MIN_STALL_SECONDS
-                and all(rollout.pods_without_image(state) for rollout in rollouts)
-            ),
+            lambda state: state.asked > earliest and all(rollout.pods_without_image(state) for rollout in rollouts),
             timeout=threshold.within,
             what="every rollout is stalled on its image",
         )
@@ -168,8 +164,7 @@ def _select_workloads(
     frontends, chosen = service_frontends.fronts(inventory), []
     served = {str(frontend.workload) for frontend in frontends}
     for workload in inventory.scalable:
-        reason = skip_reason(workload) or ("" if str(workload) in served else NO_FRONT)
-        if reason:
+        if reason := skip_reason(workload) or ("" if str(workload) in served else NO_FRONT):
             judge.skip(workload, reason)
         else:
             chosen.append(workload)
@@ -186,8 +181,8 @@ def update_obstacle(workload: Workload) -> str:
 
 
 def _rollback_obstacle(workload: Workload) -> str:
-    """Returns why a stalled rollout of a workload cannot be rolled back, or an empty string
+    """Returns why a workload cannot be updated, or its stalled rollout not be rolled back, or an empty string
     (https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#forced-rollback)."""
-    if workload.kind == "Deployment":
-        return ""
+    if (obstacle := update_obstacle(workload)) or workload.kind == "Deployment":
+        return obstacle
     return "a StatefulSet may wait for ever for a pod that cannot start, even after its template is rolled back"

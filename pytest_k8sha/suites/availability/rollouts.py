@@ -17,7 +17,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.rules.workloads.images import REASONS
-from pytest_k8sha.rules.workloads.model import Workload
+from pytest_k8sha.rules.workloads.model import Object, Workload
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -103,12 +103,7 @@ class RolloutManager:
         return started
 
     def _change(
-        self,
-        recorder: StateRecorder,
-        workload: Workload,
-        change: dict[str, Any],
-        entry_id: int,
-        back: Callable[[], None],
+        self, recorder: StateRecorder, workload: Workload, change: Object, entry_id: int, back: Callable[[], None]
     ) -> list[Rollout]:
         """Patches the template and returns the rollout that started, or an empty list if the patch was rejected."""
         rollout, path = _begin(workload, recorder.last), self._path(workload)
@@ -143,19 +138,16 @@ class RolloutManager:
         return started
 
     def wait(self, recorder: StateRecorder, updates: Iterable[Rollout], *, timeout: float) -> None:
-        """Waits until each rollout is complete: all replicas have the new template and are ready, and the last old pod
-        is gone."""
+        """Waits until each rollout is complete: all replicas are updated and ready, and the last old pod is gone."""
         waiting = list(updates)
 
         def complete() -> bool:
             current = recorder.last
-            for rollout in waiting:
-                if rollout.ended is None:
-                    workload = rollout.workload
-                    obj = self._cluster.resource("apps/v1", workload.kind).get(workload.name, workload.namespace)
-                    rollout.why = _incomplete_reason(obj, rollout, current)
-                    if not rollout.why:
-                        rollout.ended = clock.now()
+            for rollout in [rollout for rollout in waiting if rollout.ended is None]:
+                workload = rollout.workload
+                obj = self._cluster.resource("apps/v1", workload.kind).get(workload.name, workload.namespace)
+                rollout.why = _incomplete_reason(obj, rollout, current)
+                rollout.ended = None if rollout.why else clock.now()
             return all(rollout.ended is not None for rollout in waiting)
 
         # After a timeout, each rollout records why it is incomplete.
@@ -188,7 +180,6 @@ def _unpullable_patch(workload: Workload) -> dict[str, Any]:
 
 
 def _init_container_names(workload: Workload) -> list[str]:
-    """Returns the names of the workload's init containers."""
     return [container["name"] for container in workload.pod.get("initContainers") or []]
 
 
@@ -209,8 +200,7 @@ def _begin(workload: Workload, state: ClusterState | None) -> Rollout:
 
 
 def _incomplete_reason(obj: dict[str, Any], rollout: Rollout, state: ClusterState) -> str:
-    """Returns why a rollout is incomplete (as in `kubectl rollout status`, or because old pods remain), or an empty
-    string."""
+    """Returns why a rollout is incomplete, if it is: as in `kubectl rollout status`, or because old pods remain."""
     status, workload = obj.get("status") or {}, Workload(obj)
     replicas = workload.replicas
     if int(status.get("observedGeneration") or 0) < int(obj["metadata"].get("generation") or 0):

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import condition, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Subject
@@ -69,13 +70,10 @@ class Scaled:
         """Reads the status of the autoscaler, and the number of ready replicas."""
         meta, self.asked = self.scaler["metadata"], clock.now()
         self.scaler = cluster.resource("autoscaling/v2", "HorizontalPodAutoscaler").get(meta["name"], meta["namespace"])
-        workload = cluster.resource(self.workload.obj.get("apiVersion", "apps/v1"), self.workload.kind).get(
-            self.workload.name, self.workload.namespace
-        )
-        self.replicas = int((workload.get("status") or {}).get("readyReplicas") or 0)
-        status = self.scaler.get("status") or {}
-        active = next((c for c in status.get("conditions") or [] if c["type"] == "ScalingActive"), None)
-        if active is None:
+        resource = cluster.resource(self.workload.obj.get("apiVersion", "apps/v1"), self.workload.kind)
+        workload = resource.get(self.workload.name, self.workload.namespace)
+        self.replicas = int(value_at(workload, "status.readyReplicas") or 0)
+        if not (active := condition(self.scaler, "ScalingActive")):
             self.inactive = "it has not been reconciled yet"
         elif active["status"] == "True":
             self.inactive = ""
@@ -130,9 +128,8 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
     deadline = clock.Deadline(METRICS_TIMEOUT)
 
     def measurable(autoscaler: Scaled) -> bool:
-        return not autoscaler.inactive or (
-            deadline.passed and age(autoscaler.scaler["metadata"]["creationTimestamp"]) > WARMUP_SECONDS
-        )
+        created = autoscaler.scaler["metadata"]["creationTimestamp"]
+        return not autoscaler.inactive or (deadline.passed and age(created) > WARMUP_SECONDS)
 
     _poll_until(cluster, autoscalers, measurable, WARMUP_SECONDS)
     tested = [autoscaler for autoscaler in autoscalers if _can_scale_up(judge, autoscaler)]
@@ -151,19 +148,13 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
     tested = [autoscaler for autoscaler in tested if str(autoscaler.front) in reached]
     ended, scaled_up = clock.now(), [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
     longest = max((autoscaler.window for autoscaler in scaled_up), default=0.0) + threshold.within
-    _poll_until(
-        cluster,
-        scaled_up,
-        lambda autoscaler: _record(autoscaler, autoscaler.fallen, ended, so=autoscaler.replicas <= autoscaler.before),
-        longest,
-    )
+    _poll_until(cluster, scaled_up, lambda a: _record(a, a.fallen, ended, so=a.replicas <= a.before), longest)
     for autoscaler in tested:
         _judge(judge, autoscaler, threshold)
 
 
 def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:
-    """Yields the autoscalers that scale on CPU and whose workload has a Service. Reports why the others are
-    excluded."""
+    """Yields the autoscalers that scale on CPU and whose workload has a Service. Reports the others."""
     for scaler in inventory.autoscalers:
         target = scaler["spec"]["scaleTargetRef"]
         meta = scaler["metadata"]
@@ -194,16 +185,12 @@ def _can_scale_up(judge: Judge, autoscaler: Scaled) -> bool:
     return False
 
 
-def _poll_until(
-    cluster: Cluster, autoscalers: list[Scaled], condition: Callable[[Scaled], bool], timeout: float
-) -> None:
-    """Polls the autoscalers until the condition holds for each, or the timeout expires."""
-
+def _poll_until(cluster: Cluster, autoscalers: list[Scaled], is_done: Callable[[Scaled], bool], timeout: float) -> None:
     def poll() -> bool:
         for autoscaler in autoscalers:
             autoscaler.look(cluster)
         # No short circuit: each call records its result.
-        reached = [condition(autoscaler) for autoscaler in autoscalers]
+        reached = [is_done(autoscaler) for autoscaler in autoscalers]
         return all(reached)
 
     # After a timeout, each autoscaler is reported individually.
@@ -217,30 +204,18 @@ def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *,
 
 
 def _judge(judge: Judge, autoscaler: Scaled, threshold: TrialThreshold) -> None:
-    name, load = Subject(autoscaler.scaler), f"{autoscaler.front.load:g} requests per second"
-    rule = f"load adds replicas within {threshold.within:g} s ({threshold.source}), and they are removed when it ends"
+    name, limit = Subject(autoscaler.scaler), threshold.within
+    load = f"{autoscaler.front.load:g} requests per second were {100 * autoscaler.load:.0f} % of its target"
+    rule = f"load adds replicas within {limit:g} s ({threshold.source}), and they are removed when it ends"
     if autoscaler.risen.hi is None and autoscaler.load <= 1.1:
-        observation = f"{load} were {100 * autoscaler.load:.0f} % of its target"
-        judge.unsure(
-            name,
-            f"{observation}: too little load; set the annotation {service_frontends.LOAD} of "
-            f"{autoscaler.front} to a request rate that loads its pods",
-        )
+        annotation = f"the annotation {service_frontends.LOAD} of {autoscaler.front}"
+        judge.unsure(name, f"{load}: too little load; set {annotation} to a request rate that loads its pods")
         return
-    scale_up = MeasuredDuration.until(
-        autoscaler.risen, name, "load", "more replicas", threshold.within, f"{name} adds a replica"
-    )
-    scale_up.judge(
-        judge,
-        seen=f"{load} were {100 * autoscaler.load:.0f} % of its target: "
-        + autoscaler.risen.describe(f"scaled above {autoscaler.before} ready replicas"),
-        rule=rule,
-    )
+    scale_up = MeasuredDuration.until(autoscaler.risen, name, "load", "more replicas", limit, f"{name} adds a replica")
+    rise = autoscaler.risen.describe(f"scaled above {autoscaler.before} ready replicas")
+    scale_up.judge(judge, seen=f"{load}: {rise}", rule=rule)
     if autoscaler.risen.hi is not None:
-        goal, metric = autoscaler.window + threshold.within, f"{name} takes them away"
-        MeasuredDuration.until(autoscaler.fallen, name, "the load ends", "fewer replicas", goal, metric).judge(
-            judge,
-            seen=f"{autoscaler.fallen.describe('scaled down')}, "
-            f"including its stabilization window of {autoscaler.window:g} s",
-            rule=rule,
-        )
+        goal, metric = autoscaler.window + limit, f"{name} takes them away"
+        fall = MeasuredDuration.until(autoscaler.fallen, name, "the load ends", "fewer replicas", goal, metric)
+        window = f"its stabilization window of {autoscaler.window:g} s"
+        fall.judge(judge, seen=f"{autoscaler.fallen.describe('scaled down')}, including {window}", rule=rule)

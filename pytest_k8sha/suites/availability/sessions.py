@@ -5,9 +5,7 @@ A Service identifies a client by its address, so all requests from this machine 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
 from itertools import dropwhile
 from typing import TYPE_CHECKING
 
@@ -20,7 +18,13 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.rules.workloads.shared_claims import ADD_REPLICAS
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.suites.availability.pod_loss import PodTarget, answering_pod, confirmed_targets, experiment
+from pytest_k8sha.suites.availability.pod_loss import (
+    PodTarget,
+    answering_pod,
+    await_replicas,
+    confirmed_targets,
+    experiment,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -66,8 +70,7 @@ def check_session_affinity(cluster: Cluster, present: Inventory, demands: Thresh
 
 
 def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
-    """For each workload with session affinity, deletes a pod that does not serve the client, and then the one that
-    does.
+    """For each workload with session affinity, deletes a pod that does not serve the client, then the one that does.
 
     Raises `NotEvaluated` if no Service has session affinity.
     """
@@ -76,25 +79,28 @@ def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, th
         if frontend.sticky:  # two clients of one workload could occupy all its pods
             frontends.setdefault(str(frontend.workload), frontend)
     if not frontends:
-        raise NotEvaluated(
-            f"no Service declares session affinity: sessionAffinity: ClientIP, or the annotation "
-            f"{service_frontends.STICKY}"
-        )
-    with Traffic(cluster, [*frontends.values()], threshold) as traffic, StateRecorder(cluster) as recorder:
-        sessions = [
-            session
-            for frontend, probe in traffic.probes
-            if (session := _session(judge, recorder.last, frontend, probe)) is not None
-        ]
-        sessions = [session for session in sessions if _await_responses(judge, session)]
-        delete = partial(_delete_pods, cluster, judge, recorder, traffic, threshold=threshold)
+        declarations = f"sessionAffinity: ClientIP, or the annotation {service_frontends.STICKY}"
+        raise NotEvaluated(f"no Service declares session affinity: {declarations}")
+    traffic, recorder = Traffic(cluster, [*frontends.values()], threshold), StateRecorder(cluster)
+
+    def delete(targets: list[PodTarget], action: str) -> tuple[tuple[float, float], list[PodTarget]]:
+        """Waits until all replicas are ready again. Returns the injection times and the targets that were hit."""
+        if not targets:
+            return (0.0, 0.0), []
+        for target in targets:
+            target.record_pod(recorder.last)
+        removal = experiment(cluster, f"sessions-{action}", action, targets, threshold)
+        with traffic.during(f"{action} of a pod", removal.judged(judge)):
+            targets = confirmed_targets(judge, targets, removal.report.targets)
+            await_replicas(recorder, targets, "delete", threshold.within)
+        return removal.report.injected, targets
+
+    with traffic, recorder:
+        candidates = [_session(judge, recorder.last, frontend, probe) for frontend, probe in traffic.probes]
+        sessions = [session for session in candidates if session and _await_responses(judge, session)]
         other_pods = [PodTarget(session.front.workload, session.others[0]) for session in sessions if session.others]
         delete(other_pods, action="delete")
-        sessions = [
-            session
-            for session in sessions
-            if _recovered(judge, recorder.last, session) and _await_responses(judge, session)
-        ]
+        sessions = [s for s in sessions if _recovered(judge, recorder.last, s) and _await_responses(judge, s)]
         affine_pods = [PodTarget(session.front.workload, session.home) for session in sessions]
         lost, confirmed = delete(affine_pods, action="kill")
     for session, affine_pod in zip(sessions, affine_pods, strict=True):
@@ -106,11 +112,8 @@ def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, th
 def _session(judge: Judge, state: ClusterState, frontend: ServiceFrontend, probe: Probe) -> ClientSession | None:
     instance, affine_pod = answering_pod(state, frontend, probe)
     if not affine_pod:
-        judge.unsure(
-            frontend,
-            f"its responses do not identify the pod ({instance[:60] or 'nothing'}): specify the location with the "
-            f"annotation {service_frontends.INSTANCE}",
-        )
+        remedy = f"specify the location with the annotation {service_frontends.INSTANCE}"
+        judge.unsure(frontend, f"its responses do not identify the pod ({instance[:60] or 'nothing'}): {remedy}")
         return None
     other_pods = sorted(p.name for p in state.ready(frontend.workload) if p.name != affine_pod)
     return ClientSession(frontend, probe, affine_pod, instance, other_pods)
@@ -135,39 +138,12 @@ def _await_responses(judge: Judge, session: ClientSession) -> bool:
 
 
 def _recovered(judge: Judge, state: ClusterState, session: ClientSession) -> bool:
-    """Returns whether all replicas are ready again after the first loss, so that the client's pod may be deleted
-    too."""
+    """Returns whether all replicas are ready after the first loss, so that the client's pod may be deleted too."""
     workload = session.front.workload
     complete = len(state.ready(workload)) >= workload.replicas
     if not complete:
         judge.unsure(session.front, f"another pod of {workload} did not come back, so the client's pod was not deleted")
     return complete
-
-
-def _delete_pods(
-    cluster: Cluster,
-    judge: Judge,
-    recorder: StateRecorder,
-    traffic: Traffic,
-    targets: Sequence[PodTarget],
-    *,
-    threshold: TrialThreshold,
-    action: str,
-) -> tuple[tuple[float, float], list[PodTarget]]:
-    """Deletes these pods and waits until all replicas are ready again. Returns the injection times and the targets that
-    were hit."""
-    if not targets:
-        return (0.0, 0.0), []
-    for target in targets:
-        target.record_pod(recorder.last)
-    removal = experiment(cluster, f"sessions-{action}", action, targets, threshold)
-    with traffic.during(f"{action} of a pod", removal.judged(judge)):
-        targets = confirmed_targets(judge, targets, removal.report.targets)
-        goal = "all replicas of every workload are ready again"
-        recorder.until(
-            lambda state: all(target.whole(state, "delete") for target in targets), timeout=threshold.within, what=goal
-        )
-    return removal.report.injected, targets
 
 
 def _ready_until(recorder: StateRecorder, session: ClientSession, lost: float) -> float:

@@ -60,17 +60,10 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> Non
                 continue
             problems = combine(system.wrong(resource), system.remedy)
             [problem] = problems or [Problem("no problems found", remedy=system.remedy)]
-            findings.append(
-                Finding.that(
-                    not problems,
-                    resource,
-                    str(problem),
-                    rule=system.rule,
-                    remedy=problem.remedy,
-                    code=problem.code,
-                    fix=fix_for(resource, problem, build_fix) if problems else None,
-                )
-            )
+            fix = fix_for(resource, problem, build_fix) if problems else None
+            rule, remedy, code = system.rule, problem.remedy, problem.code
+            finding = Finding.that(not problems, resource, str(problem), rule=rule, remedy=remedy, code=code, fix=fix)
+            findings.append(finding)
     if not findings:
         raise NotEvaluated(f"there is no {' and no '.join(system.kind for system in installed)}")
     judge.add(findings)

@@ -6,22 +6,25 @@ object may ever be lost.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+import secrets
+from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from hashlib import sha256
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
 from pytest_k8sha.faults.probes import thresholds
-from pytest_k8sha.faults.probes.ledger_reader import LedgerReader
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault, Outage
+from pytest_k8sha.faults.probes.polling import Poller
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.writer import Writer
 
 if TYPE_CHECKING:
@@ -64,6 +67,32 @@ class QuorumStore(Writer, Protocol):
 
     def require_client(self) -> None:
         """Raises `K8shaError` if no request can be sent, so that failed requests say nothing about the servers."""
+
+
+class LedgerReader(Poller):
+    """Reads a random acknowledged write up to ``rate`` times per second, and compares its hash.
+
+    ``read`` returns the records of one sequence number. If it raises `K8shaError`, the request could not be sent, and
+    the sample counts as missed.
+    """
+
+    def __init__(self, ledger: Ledger, read: Callable[[int], Sequence[Record]], rate: float) -> None:
+        super().__init__("ledger-reader")
+        self._ledger, self._read, self._period = ledger, read, 1 / rate
+        self.samples: list[Sample] = []
+
+    def look(self) -> float:
+        sent = clock.now()
+        if acknowledged := self._ledger.acknowledged():
+            attempt = secrets.choice(acknowledged)
+            try:
+                hashes = [sha256(record.payload).hexdigest() for record in self._read(attempt.seq)]
+                mismatch = Outcome.WRONG if hashes else Outcome.ERROR
+                outcome = Outcome.OK if hashes == [attempt.payload_hash] else mismatch
+            except K8shaError:
+                outcome = Outcome.MISSED
+            self.samples.append(Sample(len(self.samples), sent, sent, clock.now(), outcome))
+        return max(0.0, sent + self._period - clock.now())
 
 
 class ServerLossTrial:
@@ -137,9 +166,8 @@ class ServerLossTrial:
             subject = Subject(f"{self._store}: {operation}, after the restart", self._store)
             if not self._has_recovered(subject, ready, operation):
                 observation = f"{operation} still failed {self._limit:g} s after all servers were ready again"
-                self._judge.bad(
-                    subject, seen=observation, remedy=self._remedies.durability, code=f"not-recovered:{operation}"
-                )
+                remedy = self._remedies.durability
+                self._judge.bad(subject, seen=observation, remedy=remedy, code=f"not-recovered:{operation}")
 
     def _has_recovered(self, subject: str, fault: Fault, operation: str) -> bool:
         """Returns whether requests succeed again, and if so compares the time that this took with the limit."""

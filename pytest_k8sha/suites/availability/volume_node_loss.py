@@ -18,6 +18,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import is_ready, is_serving, name_of, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos import out_of_service
@@ -187,17 +188,16 @@ def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: f
     with experiment.judged(judge), ExitStack() as stack:
         fault, noticed = Fault(f"{node} is powered off", *experiment.report.injected), clock.now()
 
+        def have_recovered() -> bool:
+            return all(case.recovery(fault).bounded for case in cases)
+
         def wait(seconds: float) -> None:
-            wait_at_most(
-                lambda: all(case.recovery(fault).bounded for case in cases),
-                goal="the volumes accept writes on another node",
-                timeout=max(seconds, 0.1),
-                interval=0.5,
-                growth=1.0,
-            )
+            goal, timeout = "the volumes accept writes on another node", max(seconds, 0.1)
+            wait_at_most(have_recovered, goal=goal, timeout=timeout, interval=0.5, growth=1.0)
 
         wait(DETACH_WAIT)
-        attached = _attached_volumes(cluster, node)
+        attachments = [attachment["spec"] for attachment in cluster.resource(_STORAGE, "VolumeAttachment").list()]
+        attached = {spec["source"].get("persistentVolumeName", "") for spec in attachments if spec["nodeName"] == node}
         for case in cases:
             case.is_held = case.volume in attached and not case.recovery(fault).bounded
         tainted_after = None
@@ -211,11 +211,6 @@ def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: f
                 _judge(judge, case, fault, steps, limit)
             except K8shaError as error:
                 judge.unsure(case.store, str(error))
-
-
-def _attached_volumes(cluster: Cluster, node: str) -> set[str]:
-    attachments = [a["spec"] for a in cluster.resource(_STORAGE, "VolumeAttachment").list()]
-    return {spec["source"].get("persistentVolumeName", "") for spec in attachments if spec["nodeName"] == node}
 
 
 def describe_steps(node: str, noticed_after: float, tainted_after: float | None, *, is_held: bool) -> str:
@@ -254,10 +249,9 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
         return
     nodes = ", ".join(pod["spec"]["nodeName"] for pod in pods if is_serving(pod))
     judge.ok(store, f"the volume accepts writes on {nodes}. {steps}")
+    subject = f"{store}: time until the data is back"
     remedy = "find the slow step in the events of the pod and the logs of the CSI driver"
-    thresholds.within(
-        judge, f"{store}: time until the data is back", recovery, limit, remedy, name=str(store), about=store
-    )
+    thresholds.within(judge, subject, recovery, limit, remedy, name=str(store), about=store)
     case.writer.stop()
     loss = case.writer.ledger.compare(read_back(store), inject=span(fault))
     judge.measure(f"{store}: writes lost", len(loss.lost), "writes")
@@ -269,13 +263,7 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
         observation += (
             f"; the data ends {rpo} s before the fault" if rpo.bounded else "; the volume came back without them"
         )
-    judge.that(
-        loss.clean,
-        f"{store}: acknowledged writes",
-        seen=observation,
-        rule="every write that was acknowledged after fsync is present and unchanged",
-        remedy=_REPLICATED,
-        name=str(store),
-        code="writes-lost" if loss.lost else "data-altered",
-        about=store,
-    )
+    subject = Subject(f"{store}: acknowledged writes", store)
+    rule = "every write that was acknowledged after fsync is present and unchanged"
+    code = "writes-lost" if loss.lost else "data-altered"
+    judge.that(loss.clean, subject, seen=observation, rule=rule, remedy=_REPLICATED, name=str(store), code=code)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,9 +12,9 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.transition import ObservedTransition
+from pytest_k8sha.faults.probes.volume_store import pod_with_volume
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.tenancy.volumes import PLACE, SIZE, USER
@@ -92,17 +91,13 @@ def _judge_class(
         rule = f"a claim is bound within {threshold.within:g} s ({threshold.source})"
         observation = f"a claim was {bound.describe('bound')}"
         if bound.hi is None:
-            messages = dict.fromkeys(
-                e.get("message", "") for involved in (claim, pods[0]) for e in escape_pods.events(cluster, involved)
-            )
-            observation += f": {'; '.join(messages)[:400]}"
+            events = (event for involved in (claim, pods[0]) for event in escape_pods.events(cluster, involved))
+            observation += f": {'; '.join(dict.fromkeys(event.get('message', '') for event in events))[:400]}"
         name = f"{subject} binds a claim"
-        MeasuredDuration.until(bound, subject, "a claim is made", "bound", threshold.within, name).judge(
-            judge, seen=observation, rule=rule
-        )
-        if bound.hi is None:
-            return
-        _judge_content(cluster, judge, subject, pods, _pod(namespace, image, claim))
+        duration = MeasuredDuration.until(bound, subject, "a claim is made", "bound", threshold.within, name)
+        duration.judge(judge, seen=observation, rule=rule)
+        if bound.hi is not None:
+            _judge_content(cluster, judge, subject, pods, _pod(namespace, image, claim))
     except NotEvaluated as error:
         judge.unsure(subject, error.problem)
     finally:
@@ -119,7 +114,11 @@ def _judge_content(cluster: Cluster, judge: Judge, subject: ObjectRef, pods: lis
         judge.unsure(subject, f"a pod could not write to its volume: {result.stdout[:200]}")
         return
     escape_pods.remove(cluster, pods)
-    pods[:] = [escape_pods.create(cluster.client, _prefer_other_node(successor, first["spec"]["nodeName"]))]
+    # The node affinity of a volume takes precedence over this preference.
+    elsewhere = {"matchExpressions": [{"key": HOST, "operator": "NotIn", "values": [first["spec"]["nodeName"]]}]}
+    preference = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": elsewhere}]}
+    successor["spec"]["affinity"] = {"nodeAffinity": preference}
+    pods[:] = [escape_pods.create(cluster.client, successor)]
     (second,) = escape_pods.await_ready(cluster, pods)
     content = escape_pods.read(cluster.client, second, f"{PLACE}/{file_name}")
     nodes = f"written on {first['spec']['nodeName']}, read on {second['spec']['nodeName']}"
@@ -130,33 +129,8 @@ def _judge_content(cluster: Cluster, judge: Judge, subject: ObjectRef, pods: lis
 
 
 def _pod(namespace: str, image: str, claim: Object) -> Object:
-    return {
-        "metadata": {"name": nonce("keeper"), "namespace": namespace},
-        "spec": {
-            "automountServiceAccountToken": False,
-            "terminationGracePeriodSeconds": 0,
-            "securityContext": {"fsGroup": USER},
-            "containers": [
-                {
-                    "name": "main",
-                    "image": image,
-                    "imagePullPolicy": "IfNotPresent",
-                    "args": ["pause"],
-                    "securityContext": copy.deepcopy(SECURITY),
-                    "resources": copy.deepcopy(dict(escape_pods.RESOURCES)),
-                    "volumeMounts": [{"name": "data", "mountPath": PLACE}],
-                }
-            ],
-            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": claim["metadata"]["name"]}}],
-        },
-    }
-
-
-def _prefer_other_node(pod: Object, node: str) -> Object:
-    """Returns the pod, with a preference for any other node. The node affinity of a volume takes precedence."""
-    elsewhere = {"matchExpressions": [{"key": HOST, "operator": "NotIn", "values": [node]}]}
-    preference = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": elsewhere}]}
-    return {**pod, "spec": {**pod["spec"], "affinity": {"nodeAffinity": preference}}}
+    pod = pod_with_volume(name_of(claim), {"image": image, "args": ["pause"]}, PLACE, USER)
+    return {"metadata": {"name": nonce("keeper"), "namespace": namespace}, "spec": pod}
 
 
 def _await_bound(cluster: Cluster, claim: Object, within: float) -> ObservedTransition:

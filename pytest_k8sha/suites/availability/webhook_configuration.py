@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
@@ -82,12 +83,9 @@ def _manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[Finding]:
     spec, meta = hook.service["spec"], hook.service["metadata"]
     if not spec or spec.get("type") == "ExternalName":
         return
-    endpoints = [
-        endpoint
-        for endpoint_slice in cluster.snapshot.list("discovery.k8s.io/v1", "EndpointSlice", meta["namespace"])
-        if (endpoint_slice["metadata"].get("labels") or {}).get("kubernetes.io/service-name") == meta["name"]
-        for endpoint in endpoint_slice.get("endpoints") or []
-    ]
+    slices = cluster.snapshot.list("discovery.k8s.io/v1", "EndpointSlice", meta["namespace"])
+    own_slices = [s for s in slices if labels_of(s).get("kubernetes.io/service-name") == meta["name"]]
+    endpoints = [endpoint for endpoint_slice in own_slices for endpoint in endpoint_slice.get("endpoints") or []]
     if not any((endpoint.get("conditions") or {}).get("ready", True) for endpoint in endpoints):
         observation = "its Service has no selector and no ready endpoint, so every request that it matches is rejected"
         remedy = "give the Service a selector for the webhook's pods, or an EndpointSlice"

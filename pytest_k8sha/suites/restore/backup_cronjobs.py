@@ -110,14 +110,11 @@ def report(
     means that the restore plan names it."""
     subject, status = cronjob_of(plan), cronjob.get("status") or {}
     if (cronjob.get("spec") or {}).get("suspend"):
-        judge.bad(
-            subject,
-            seen="it is suspended, so no backups are created",
-            remedy="set spec.suspend: false",
-            field="spec.suspend",
-            code="cronjob-suspended",
-            fix=_resume(cronjob) if is_listed or _ran_as_backup(plan.cronjob, status) else None,
-        )
+        # One that never ran on its schedule may be a template for `kubectl create job --from`.
+        ran_as_backup = status.get("lastScheduleTime") and not RESTORES.search(plan.cronjob)
+        fix = _resume(cronjob) if is_listed or ran_as_backup else None
+        observation, remedy = "it is suspended, so no backups are created", "set spec.suspend: false"
+        judge.bad(subject, seen=observation, remedy=remedy, field="spec.suspend", code="cronjob-suspended", fix=fix)
         return
     ends = [(job["status"].get("startTime", ""), job, end) for job in jobs if (end := ended(job))]
     if ends:
@@ -147,22 +144,14 @@ def report(
     age = max(0.0, age)
     if age > plan.max_age:
         last_event = "it last succeeded" if success else "it never succeeded, and was created"
-        judge.bad(
-            subject,
-            seen=f"{last_event} {hours(age)} ago",
-            rule=f"a backup is no older than {hours(plan.max_age)}",
-            remedy="find out why no job was started: the schedule, a job that never ends, a quota",
-            code="backup-too-old" if success else "never-succeeded",
-        )
+        rule = f"a backup is no older than {hours(plan.max_age)}"
+        remedy = "find out why no job was started: the schedule, a job that never ends, a quota"
+        code = "backup-too-old" if success else "never-succeeded"
+        judge.bad(subject, seen=f"{last_event} {hours(age)} ago", rule=rule, remedy=remedy, code=code)
     elif success:
         judge.ok(subject, f"it last succeeded {hours(age)} ago")
     else:
         judge.unsure(subject, f"it was created {hours(age)} ago, and has not been due yet")
-
-
-def _ran_as_backup(name: str, status: Object) -> bool:
-    """A suspended CronJob that never ran on its schedule may be a template for ``kubectl create job --from``."""
-    return bool(status.get("lastScheduleTime")) and not RESTORES.search(name)
 
 
 def _resume(cronjob: Object) -> Fix:

@@ -1,34 +1,37 @@
-"""Tests an application's own backup: runs its job, restores the new dump into a temporary server, and compares the
-rows."""
+"""Tests an application's own backup: runs its job, restores the new dump into a temporary server, and compares rows."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
+import copy
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.databases import dump_source
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS, DumpFiles, Latest
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import ClaimServer
+from pytest_k8sha.disaster_recovery.backup.helper_pod import claim_like, temporary_object
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
-from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of
+from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of, ended, why
 from pytest_k8sha.suites.restore.controls import RESTORE
-from pytest_k8sha.suites.restore.rerun import rerun
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
@@ -39,11 +42,13 @@ EMPTY_GZIP_BYTES = 64
 MAX_PARALLEL = 3
 """The number of applications that are tested concurrently."""
 
+JOB_TTL = 3600
+"""Seconds after which the cluster deletes a finished job (``ttlSecondsAfterFinished``)."""
+
 
 @dataclass
 class Trial:
-    """The result of one trial: the tables ``before`` and ``after`` the job ran, and those that the dump
-    ``restored``."""
+    """The result of one trial: the tables ``before`` and ``after`` the job ran, and those the dump ``restored``."""
 
     before: dict[str, Table]
     after: dict[str, Table]
@@ -79,9 +84,8 @@ def restore(
     if not dump_plans:
         problem = "the restore plan names no application with the claim that its dumps are written to"
         raise NotEvaluated(problem, remedy="name both in `applications` of the restore plan")
-    with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-        for plan_judge in pool.map(partial(_test_dump, cluster, declared, judge), dump_plans):
-            judge.findings += plan_judge.findings
+    for plan_judge in parallel_map(partial(_test_dump, cluster, declared, judge), dump_plans, workers=MAX_PARALLEL):
+        judge.findings += plan_judge.findings
 
 
 def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
@@ -91,27 +95,21 @@ def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
 def _test_dump(cluster: Cluster, declared: Sequence[NamedDatabase], parent: Judge, plan: ApplicationPlan) -> Judge:
     judge = Judge(rule=parent.rule, remedy=parent.remedy)
     # A new dump that restores proves nothing about the existing dumps, which a recovery would use.
-    for step in (_check_existing_dump, partial(_check_new_dump, declared=declared)):
-        try:
-            step(judge, cluster, plan)
-        except K8shaError as error:
-            judge.unsure(_subject(plan), str(error))
+    try:
+        check_newest_dump(judge, plan, _kept(cluster, plan))
+    except K8shaError as error:
+        judge.unsure(_subject(plan), str(error))
+    try:
+        if reason := _skip_reason(cluster, plan, declared):
+            judge.skip(_subject(plan), f"no trial restore was run: {reason}")
+        else:
+            report(judge, plan, attempt(cluster, plan, declared))
+    except K8shaError as error:
+        judge.unsure(_subject(plan), str(error))
     return judge
 
 
-def _check_existing_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan) -> None:
-    check_newest_dump(judge, plan, _kept(cluster, plan))
-
-
-def _check_new_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> None:
-    if reason := _skip_reason(cluster, plan, declared):
-        judge.skip(_subject(plan), f"no trial restore was run: {reason}")
-    else:
-        report(judge, plan, attempt(cluster, plan, declared))
-
-
 def _skip_reason(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> str:
-    """Returns why the trial restore is skipped, or an empty string if it is not."""
     if not plan.claim_only:
         return "the plan does not say that its job writes to this claim and nowhere else (claim_only: true)"
     if plan.system or dump_source.candidates(cluster, plan, declared):
@@ -123,8 +121,8 @@ def _kept(cluster: Cluster, plan: ApplicationPlan) -> Latest:
     """Returns the newest dump in the application's own claim, which is mounted read-only. Raises `Inconclusive` if
     there is none and the job has not succeeded yet."""
     job = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
-    manifest = helper_pod.manifest(job["spec"]["jobTemplate"]["spec"]["template"], {DUMPS: plan.claim}, container="")
-    with helper_pod.running(cluster, manifest, plan.namespace) as pod:
+    reader = helper_pod.manifest(job["spec"]["jobTemplate"]["spec"]["template"], {DUMPS: plan.claim}, container="")
+    with helper_pod.running(cluster, reader, plan.namespace) as pod:
         latest = DumpFiles(pod, plan).latest()
     if not latest.path and not (job.get("status") or {}).get("lastSuccessfulTime"):
         raise Inconclusive(f"CronJob {plan} has not succeeded yet, and its claim has no file {plan.file}")
@@ -136,13 +134,9 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
     subject, path = _subject(plan), latest.path
     if latest.size < EMPTY_GZIP_BYTES:
         problem = f"the newest file {path} of its claim has {latest.size} bytes"
-        judge.bad(
-            subject,
-            seen=problem if path else f"its claim has no file {plan.file}",
-            rule="a backup job leaves a backup",
-            name=str(plan),
-            code="dump-empty" if path else "dump-missing",
-        )
+        observation = problem if path else f"its claim has no file {plan.file}"
+        code = "dump-empty" if path else "dump-missing"
+        judge.bad(subject, seen=observation, rule="a backup job leaves a backup", name=str(plan), code=code)
         return
     age = Judge(rule=f"the newest dump is no older than {hours(plan.max_age)}", remedy=judge.remedy)
     written, now = (Interval(time, time + 1) for time in (latest.written, latest.now))
@@ -157,8 +151,7 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
 
 
 def attempt(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase] = ()) -> Trial:
-    """Creates and restores one dump. Raises `K8shaError` if that is not possible, which proves nothing about the
-    dump."""
+    """Creates and restores one dump. Raises `K8shaError` if it cannot, which proves nothing about the dump."""
     cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
     database = dump_source.choose(dump_source.candidates(cluster, plan, declared), plan, cronjob)
     primary = operators.primary_of(database)
@@ -180,6 +173,47 @@ def attempt(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDat
             trial.damage = scratch_pod.damage if isinstance(scratch_pod, ClaimServer) else ""
             trial.restored = scratch_pod.digests(before)
     return trial
+
+
+@contextmanager
+def rerun(cluster: Cluster, plan: ApplicationPlan) -> Iterator[str]:
+    """Runs the job to completion with a temporary claim in place of its own, and yields the name of that claim. All
+    other side effects of the job are repeated, so only a job that writes nowhere else may be rerun.
+
+    Raises `Inconclusive` if the job does not use the plan's claim, or fails: it may not expect an empty claim. Raises
+    `ApiError`, and `WaitTimeout` if it takes longer than ``plan.takes``.
+    """
+    cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
+    claims, jobs = cluster.resource("v1", "PersistentVolumeClaim"), cluster.resource("batch/v1", "Job")
+    claim = claim_like(claims.get(plan.claim, plan.namespace), "k8sha-dumps")
+    job = manifest(cronjob, plan, claim["metadata"]["name"], cluster.run.labels)
+    with temporary_object(claims, claim, plan.namespace) as claim_name:
+        with temporary_object(jobs, job, plan.namespace) as name:
+            goal = f"the backup job {plan.namespace}/{name} ends"
+            last = eventually(lambda: ended(jobs.get(name, plan.namespace)) or {}, what=goal, timeout=plan.takes)
+        if last["type"] == "Failed":
+            problem = f"the job of CronJob {plan} failed when it was run with an empty claim: {why(last)}"
+            raise Inconclusive(problem, remedy="run it by hand with an empty claim, and read its log")
+        yield claim_name
+
+
+def manifest(cronjob: Object, plan: ApplicationPlan, claim: str, labels: Mapping[str, str]) -> Object:
+    """Returns the Job that the CronJob would create, with ``claim`` in place of the plan's and ``labels`` on its pods.
+    It has no owner reference, so that it does not count as the CronJob's last success."""
+    template = copy.deepcopy(cronjob["spec"]["jobTemplate"])
+    meta, spec = template.get("metadata") or {}, template["spec"]
+    spec["ttlSecondsAfterFinished"] = JOB_TTL
+    pod = spec["template"]
+    pod["metadata"] = {**(pod.get("metadata") or {}), "labels": {**labels_of(pod), **labels}}
+    mounted = [v.get("persistentVolumeClaim") or {} for v in pod["spec"].get("volumes") or []]
+    matching = [volume for volume in mounted if volume.get("claimName") == plan.claim]
+    if not matching:
+        claim_names = ", ".join(sorted(v["claimName"] for v in mounted if v)) or "none"
+        raise Inconclusive(f"CronJob {plan} does not write to the claim {plan.claim}; its claims: {claim_names}")
+    for volume in matching:
+        volume["claimName"] = claim
+    kept = {key: meta[key] for key in ("labels", "annotations") if key in meta}
+    return {"metadata": {**kept, "name": nonce("k8sha-backup")}, "spec": spec}
 
 
 def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:

@@ -101,22 +101,15 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     if inspection.backup is None:
         return
     judge.control(bool(inspection.backup.objects), "the backup holds objects")
-    older = {
-        key.qualified
-        for key, obj in inspection.live.items()
-        if not (normalize.skipped(obj) or normalize.made_since(obj, inspection.began))
-    }
-    count_by_kind = Counter(key.kind for key in inspection.backup.objects)
+    live = ((key, obj) for key, obj in inspection.live.items() if not normalize.skipped(obj))
+    older = {key.qualified for key, obj in live if not normalize.made_since(obj, inspection.began)}
+    by_kind = Counter(key.kind for key in inspection.backup.objects)
     # Two API groups may have kinds with the same name, such as Service; count them separately.
-    count_by_qualified_kind = Counter(key.qualified for key in inspection.backup.objects)
+    by_qualified_kind = Counter(key.qualified for key in inspection.backup.objects)
     for kind in sorted({*plan.required, *older}):
-        count = (
-            count_by_qualified_kind[kind] if kind in older else max(count_by_qualified_kind[kind], count_by_kind[kind])
-        )
-        remedy = "include this kind in the backup"
-        judge.that(
-            count > 0, ObjectRef.for_name(f"kind {kind}"), seen=f"{count} objects", remedy=remedy, code="kind-missing"
-        )
+        count = by_qualified_kind[kind] if kind in older else max(by_qualified_kind[kind], by_kind[kind])
+        subject, remedy = ObjectRef.for_name(f"kind {kind}"), "include this kind in the backup"
+        judge.that(count > 0, subject, seen=f"{count} objects", remedy=remedy, code="kind-missing")
 
 
 @check(
@@ -135,26 +128,23 @@ def check_accepted(cluster: Cluster, manifest_backup: BackupInspection, judge: J
 
 
 def accepted(judge: Judge, cluster: Cluster, inspection: BackupInspection) -> None:
-    """Checks that the API server accepts each object in a dry run with strict validation, which rejects unknown
-    fields."""
+    """Checks that the API server accepts each object in a dry run. Strict validation rejects unknown fields."""
     objects = {key: obj for key, obj in inspection.good.objects.items() if not normalize.skipped(obj)}
 
-    def rehearse(item: tuple[Key, dict[str, Any]]) -> tuple[Key, K8shaError | None]:
-        key, obj = item
-        error = _dry_run_error(cluster, key, obj)
-        causes = _causes(error)
-        if causes and key in inspection.live:
+    def rehearse(key: Key) -> K8shaError | None:
+        error = _dry_run_error(cluster, key, objects[key])
+        if (causes := _causes(error)) and key in inspection.live:
             # An update may fail only because of the live object: a Deployment's selector is immutable, and a claim
             # cannot shrink. An invalid object is also rejected under a new name.
-            create_error = _dry_run_error(cluster, replace(key, name=nonce()), obj)
+            create_error = _dry_run_error(cluster, replace(key, name=nonce()), objects[key])
             if create_error is None or not causes & _causes(create_error):
-                error = create_error and Inconclusive(
+                return create_error and Inconclusive(
                     f"it is rejected as an update ({_describe(error)}) and as a new object ({_describe(create_error)})"
                 )
-        return key, error
+        return error
 
     with ThreadPoolExecutor(backups.AT_ONCE) as pool:
-        for key, error in pool.map(rehearse, sorted(objects.items(), key=lambda item: item[0])):
+        for key, error in zip(sorted(objects), pool.map(rehearse, sorted(objects)), strict=True):
             if error is None:
                 judge.ok(key, "accepted in a dry run")
             elif isinstance(error, NotEvaluated) or (isinstance(error, ApiError) and _is_refusal(error)):
@@ -225,16 +215,13 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
         judge.that(
             uid == cluster_uid, "origin", seen=origin, remedy=remedy, name="backup", code="other-cluster", about=ref
         )
-    else:
-        # The UID is empty if the request for it failed.
+    else:  # the UID is empty if the request for it failed
         reason = f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system"
         judge.unsure("origin", reason, about=ref)
     times = [seconds_of(about[key]) for key in ("started", "completed")]
     # A backup takes time, so its age is an interval that reaches back to its start.
-    begun = Interval(times[0], max(times))
-    check_age(
-        judge, "age", begun, control_plane.clock(cluster), plan.max_age, "back up more often", name="backup", about=ref
-    )
+    begun, now = Interval(times[0], max(times)), control_plane.clock(cluster)
+    check_age(judge, "age", begun, now, plan.max_age, "back up more often", name="backup", about=ref)
 
 
 @check(

@@ -143,7 +143,9 @@ class _Trial:
                     raise
                 problem = f"was not restored within {timeout:g} s; the RTO is {self.rto:g} s"
                 raise BadDump(problem, "objective-exceeded") from None
-            self._check_time()
+            subject, took = _subject(plan, ": restore time"), Interval.exactly(sum(self.steps.values()))
+            remedy = "restore less data, use physical backups or snapshots, or relax the RTO"
+            within(self.judge, subject, took, self.rto, remedy, name=f"{plan}: restore time")
             login = database.login if isinstance(database, PodDatabase) else Login()
             server = Server(cluster, plan.namespace, name_of(member), database.container(primary), login)
             source = database.table_digests(server, pod.plan, None, scratch=False)
@@ -202,7 +204,12 @@ class _Trial:
         self.dump, self.written = dump, dump.written + offset
         self.began = job_runs.start_of(self.written, runs)
         since = self.began - offset if self.began else dump.written - dump_stores.SAME_RUN_SECONDS
-        self._skip_dumps([other for other in finished if other is not dump and other.written >= since])
+        # A job may write a dump for each database, and only one of them is restored.
+        if siblings := [other for other in finished if other is not dump and other.written >= since]:
+            names = [f"{other} ({other.size} bytes)" for other in sorted(siblings, key=lambda other: other.size)]
+            remedy = "to test them, list the job once for each `file` in the restore plan"
+            description = f"not restored: {listed(names, LISTED_DUMPS)}; {remedy}"
+            self.judge.skip(_subject(plan, ": other dumps of that time"), description)
         if not dump.size:
             raise BadDump("is empty", "dump-empty")
         if bucket:
@@ -210,32 +217,16 @@ class _Trial:
         else:
             pod.copy(dump)
 
-    def _skip_dumps(self, dumps: Sequence[Dump]) -> None:
-        """A job may write a dump for each database, and only one of them is restored."""
-        if dumps:
-            names = [f"{dump} ({dump.size} bytes)" for dump in sorted(dumps, key=lambda dump: dump.size)]
-            remedy = "to test them, list the job once for each `file` in the restore plan"
-            description = f"not restored: {listed(names, LISTED_DUMPS)}; {remedy}"
-            self.judge.skip(_subject(self.plan, ": other dumps of that time"), description)
-
     def _finish(self, step: str) -> None:
         self.steps[step] = clock.now() - self._started - sum(self.steps.values())
-
-    def _check_time(self) -> None:
-        took = Interval.exactly(sum(self.steps.values()))
-        remedy = "restore less data, use physical backups or snapshots, or relax the RTO"
-        within(
-            self.judge, _subject(self.plan, ": restore time"), took, self.rto, remedy, name=f"{self.plan}: restore time"
-        )
 
     def _check_age(self) -> None:
         """A recovery loses what was written after the dump began."""
         created = Interval(self.began or self.written, (self.began or self.written) + 1)
         now = Interval(self.now, self.now + 1 + job_runs.CLOCK_SKEW * (created.lo > self.now))
         remedy = "find out why the job stores no new dump, run it more often, or relax the RPO"
-        check_age(
-            self.judge, _subject(self.plan, ": age"), created, now, self.plan.max_age, remedy, name=f"{self.plan}: age"
-        )
+        subject = _subject(self.plan, ": age")
+        check_age(self.judge, subject, created, now, self.plan.max_age, remedy, name=f"{self.plan}: age")
 
 
 def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
@@ -257,8 +248,6 @@ def report_tables(
             (judge.ok if result.verdict is Verdict.PASSED else judge.skip)(table_subject, result.description)
     if not any(result.shares_rows or result.verdict is Verdict.FAILED for result in results.values()):
         rows, restored_rows = (sum(table.rows for table in side.values()) for side in (source, restored))
-        judge.unsure(
-            subject,
-            f"none of its {restored_rows} rows is known to match one of the {rows} rows of the source; remedy: check "
-            "`system` and `database` in the restore plan, or run the backup job and repeat the check",
-        )
+        problem = f"none of its {restored_rows} rows is known to match one of the {rows} rows of the source"
+        remedy = "check `system` and `database` in the restore plan, or run the backup job and repeat the check"
+        judge.unsure(subject, f"{problem}; remedy: {remedy}")

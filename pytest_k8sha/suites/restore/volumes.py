@@ -55,8 +55,7 @@ def check_restored_claims(cluster: Cluster, restore_plan: Plan, judge: Judge) ->
 
 
 def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None:
-    """Checks that each restored claim in the plan has the same files as its source. Raises `NotEvaluated` if the plan
-    names none."""
+    """Checks that each restored claim has the files of its source. Raises `NotEvaluated` if the plan names none."""
     restored_plans = [plan for plan in plans if plan.restored]
     if not restored_plans:
         remedy = "restore a claim into the namespace of its source, and name both in `volumes` of the restore plan"
@@ -104,7 +103,7 @@ def compare(  # noqa: PLR0913, RUF100
         judge.unsure(subject, f"its source {plan.claim} has no files, so nothing could be lost")
         return
     # Ignore files that the application changes meanwhile, even if it changes them back.
-    unchanged = {name: entry for name, entry in before.items() if _untouched(entry, after.get(name))}
+    unchanged = {name: e for name, e in before.items() if e == after.get(name) and e.changed == after[name].changed}
     if not any(entry.content for entry in unchanged.values()):
         judge.unsure(subject, f"each file of its source {plan.claim} changed during the check")
         return
@@ -120,30 +119,15 @@ def compare(  # noqa: PLR0913, RUF100
         comparable = {name: restored_tree[name] for name in unchanged if name in restored_tree}
     differences = file_digests.differences(unchanged, comparable)
     rest = f"; and {len(differences) - MAX_SHOWN} more" if len(differences) > MAX_SHOWN else ""
-    judge.that(
-        not differences,
-        subject,
-        seen="; ".join(differences[:MAX_SHOWN]) + rest
-        if differences
-        else f"{len(unchanged)} files and folders, digest {_short(unchanged)}",
-        rule=f"it holds what {plan.claim} holds, with the same modes and owners",
-        code="files-differ",
-    )
+    observation = "; ".join(differences[:MAX_SHOWN]) + rest
+    if not differences:
+        observation = f"{len(unchanged)} files and folders, digest {file_digests.digest(unchanged)[:16]}"
+    rule = f"it holds what {plan.claim} holds, with the same modes and owners"
+    judge.that(not differences, subject, seen=observation, rule=rule, code="files-differ")
 
 
-def _untouched(before: file_digests.Entry, after: file_digests.Entry | None) -> bool:
-    return after is not None and before == after and before.changed == after.changed
-
-
-def _short(entries: file_digests.Tree) -> str:
-    return file_digests.digest(entries)[:16]
-
-
-def _read(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file_digests.Tree, file_digests.Tree]:
+def _read(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, ...]:
     """Reads the source, the restored claim, and the source again."""
     claims = {SOURCE: plan.claim, RESTORED: plan.restored}
     with helper_pod.reading(cluster, plan.namespace, claims, plan.image) as reader:
-        before, restored_tree, after = (
-            file_digests.read(reader, folder, plan.takes) for folder in (SOURCE, RESTORED, SOURCE)
-        )
-    return before, restored_tree, after
+        return tuple(file_digests.read(reader, folder, plan.takes) for folder in (SOURCE, RESTORED, SOURCE))

@@ -243,7 +243,7 @@ def test_a_declaration_whose_answer_was_lost_is_taken_back() -> None:
         journal=None,
     )
     there = node_loss.NodeLossResult("node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded())
-    with pytest.raises(TransportError), node_loss._OutOfServiceTaint(cluster, there):
+    with pytest.raises(TransportError), node_loss._tainted_out_of_service(cluster, there):
         pytest.fail("the block must not begin")
     assert spec == {"taints": [{"key": "dedicated"}]}
 

@@ -10,8 +10,7 @@ from pydantic import ValidationError
 from pytest_k8sha import Judge
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
-from pytest_k8sha.suites.availability.balancer_hosts import BalancerHosts, Reading
-from pytest_k8sha.suites.availability.virtual_address import judge_holders, judge_state
+from pytest_k8sha.suites.availability.virtual_address import BalancerHosts, Reading, judge_holders, judge_state
 
 PLAN: dict[str, Any] = {"system": "keepalived", "address": "10.0.0.1", "hosts": {"a": ["a"], "b": ["b"]}}
 HOSTS = BalancerHosts(BalancerPlan(**PLAN))

@@ -16,7 +16,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import Latest
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.restore import backup_cronjobs, dumps, rerun
+from pytest_k8sha.suites.restore import backup_cronjobs, dumps
 from pytest_k8sha.suites.restore.dumps import Trial
 from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.tables import Table
@@ -282,9 +282,9 @@ def test_a_job_is_run_with_another_claim() -> None:
     volumes = [{"name": "dumps", "persistentVolumeClaim": {"claimName": "dumps"}}, {"name": "tmp", "emptyDir": {}}]
     template = {"spec": {"template": {"spec": {"volumes": volumes}}}}
     cronjob = {"spec": {"jobTemplate": template}}
-    made = rerun.manifest(cronjob, PLAN, "mine", {"whose": "ours"})
+    made = dumps.manifest(cronjob, PLAN, "mine", {"whose": "ours"})
     assert made["spec"]["template"]["spec"]["volumes"][0]["persistentVolumeClaim"] == {"claimName": "mine"}
     assert made["spec"]["template"]["metadata"]["labels"] == {"whose": "ours"}
     assert volumes[0]["persistentVolumeClaim"] == {"claimName": "dumps"}
     with pytest.raises(Inconclusive, match="does not write to the claim other; its claims: dumps"):
-        rerun.manifest(cronjob, PLAN.model_copy(update={"claim": "other"}), "mine", {})
+        dumps.manifest(cronjob, PLAN.model_copy(update={"claim": "other"}), "mine", {})
