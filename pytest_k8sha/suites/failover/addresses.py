@@ -188,21 +188,15 @@ def judge_assigned(judge: Judge, services: Mapping[str, list[Object]], plan: Pla
         addresses = [entry["ip"] for entry in ingress if entry.get("ip")]
         if addresses and spec.get("loadBalancerIP") not in {None, "", *addresses}:
             problems["other-address"] = f"it requests {spec['loadBalancerIP']}, but has {', '.join(addresses)}"
-        for socket in dict.fromkeys(
-            f"{a} {p['protocol']}/{p['port']}" for a in addresses for p in spec.get("ports") or ()
-        ):
+        sockets = (f"{a} {port['protocol']}/{port['port']}" for a in addresses for port in spec.get("ports") or ())
+        for socket in dict.fromkeys(sockets):
             for cluster, user in users.setdefault(socket, []):
                 if cluster == name or any({cluster, name} <= network for network in networks):
                     problems["shared-address"] = f"{user} also has {socket}"
             users[socket].append((name, description))
         observation = "; ".join(problems.values()) or f"it has {', '.join(addresses) or 'a host name'}"
-        judge.that(
-            not problems,
-            description,
-            seen=observation,
-            code=cause_code("load-balancer-address", problems),
-            about=service,
-        )
+        code = cause_code("load-balancer-address", problems)
+        judge.that(not problems, description, seen=observation, code=code, about=service)
     require(judge.findings, "load balancer with an address")
 
 

@@ -51,8 +51,6 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class EndpointReplies:
-    """An endpoint and the replies from it."""
-
     endpoint: Endpoint
     replies: Replies | None = None
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
@@ -15,6 +14,7 @@ from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
 from pytest_k8sha.core.model import ObjectRef, Verdict, nonce
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
@@ -116,19 +116,16 @@ class Sample:
         return measure_arrival(lacks, began, self.plan.propagation.within)
 
     def wait_for_each(self, lacks: Callable[[str], str], began: float) -> dict[str, Arrival]:
-        with ThreadPoolExecutor(len(self.members)) as pool:
-            arrivals = pool.map(lambda name: self.wait(partial(lacks, name), began), self.members)
-            return dict(zip(self.members, arrivals, strict=True))
+        names = list(self.members)
+        arrivals = parallel_map(lambda name: self.wait(partial(lacks, name), began), names, workers=len(names))
+        return dict(zip(names, arrivals, strict=True))
 
     def prepare(self, lacks: Callable[[str], str], began: float) -> None:
         """The positive control of a trial. Raises `Inconclusive` unless every member reaches the state."""
         for name, arrival in self.wait_for_each(lacks, began).items():
             if not arrival.after.bounded:
-                raise Inconclusive(
-                    f"the trial's workload did not start in {name}: "
-                    f"{arrival.problem or arrival.lacks}{self.reported(name)}",
-                    remedy="FLT-FED-001 and FLT-FED-002 judge that",
-                )
+                problem = f"the trial's workload did not start in {name}: {arrival.problem or arrival.lacks}"
+                raise Inconclusive(problem + self.reported(name), remedy="FLT-FED-001 and FLT-FED-002 judge that")
 
     def reported(self, cluster: str) -> str:
         return f"; the engine {self.engine.name} reports: {self.engine.status().get(cluster) or 'no problem'}"

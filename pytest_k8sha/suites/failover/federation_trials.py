@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
@@ -221,10 +221,8 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
             return sample.difference(cluster) or sample.miscount(2, cluster)
 
         def uids() -> dict[str, str]:
-            return {
-                name: (sample.find(name, sample.objects[1]) or {}).get("metadata", {}).get("uid", "")
-                for name in sample.members
-            }
+            deployments = {name: sample.find(name, sample.objects[1]) for name in sample.members}
+            return {name: value_at(deployment, "metadata.uid") or "" for name, deployment in deployments.items()}
 
         sample.prepare(lacks, sample.submit(placement, 2, runs=True))
         before = uids()
@@ -266,10 +264,8 @@ def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
             actual = _endpoints(sample, cluster)
             if len(expected) == replicas and actual == expected:
                 return ""
-            return (
-                f"its Services have {len(actual)} endpoints, of which {len(actual & expected)} are among the "
-                f"{len(expected)} ready pods in {exporter}"
-            )
+            matching = f"{len(actual & expected)} are among the {len(expected)} ready pods in {exporter}"
+            return f"its Services have {len(actual)} endpoints, of which {matching}"
 
         for step, replicas in (("export", 2), ("scale-down", 1)):
             began = sample.submit(Placement([exporter], importers=importers), replicas, runs=True)

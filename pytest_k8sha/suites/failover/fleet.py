@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.identity import duplicates as twins
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster import overview, table
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus
@@ -101,13 +102,9 @@ def check_health(fleet_overview: Overview, judge: Judge) -> None:
 def healthy(judge: Judge, fleet_state: Overview) -> None:
     """Checks each entry of ``/readyz``, and the Deployments and DaemonSets of kube-system."""
     for status in readable_clusters(judge, fleet_state, HEALTH, has_problem=lambda s: s.failing):
-        summary = ", ".join(status.failing)
-        judge.that(
-            not status.failing,
-            _subject(status),
-            seen=summary or "every check of /readyz and every system workload is healthy",
-            code=cause_code("unhealthy-component", map(_component, status.failing)),
-        )
+        summary = ", ".join(status.failing) or "every check of /readyz and every system workload is healthy"
+        code = cause_code("unhealthy-component", map(_component, status.failing))
+        judge.that(not status.failing, _subject(status), seen=summary, code=code)
 
 
 @_check(
@@ -132,12 +129,9 @@ def ready(judge: Judge, fleet_state: Overview) -> None:
             judge.unsure(_subject(status), f"it has no {'ready ' if status.transitional else ''}node")
             continue
         summary = f"{len(status.not_ready)} of {len(status.nodes)} nodes are not ready: {', '.join(status.not_ready)}"
-        judge.that(
-            not status.not_ready,
-            _subject(status),
-            seen=summary if status.not_ready else f"{len(status.nodes)} nodes are ready",
-            code=cause_code("node-not-ready", status.not_ready),
-        )
+        observation = summary if status.not_ready else f"{len(status.nodes)} nodes are ready"
+        code = cause_code("node-not-ready", status.not_ready)
+        judge.that(not status.not_ready, _subject(status), seen=observation, code=code)
 
 
 @_check(
@@ -160,14 +154,12 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
         user = status.short_lived_user
         if user and (len(fleet_state.sights) == 1 or user.startswith(_OWN_ACCOUNTS)):
             judge.skip(_subject(status), "this run uses a token that was issued for at most a day")
-            continue
-        if status.ends is None:
+        elif status.ends is None:
             judge.skip(_subject(status), f"its credentials have no expiry date: {status.credentials or status.sort}")
-            continue
-        summary = (
-            f"the {status.credentials} expires in {(status.ends - now) / 3600:.1f} h, {SOON / 3600:.0f} h are required"
-        )
-        judge.that(status.ends - now >= SOON, _subject(status), seen=summary, code="credentials-expire")
+        else:
+            left = status.ends - now
+            summary = f"the {status.credentials} expires in {left / 3600:.1f} h, {SOON / 3600:.0f} h are required"
+            judge.that(left >= SOON, _subject(status), seen=summary, code="credentials-expire")
 
 
 @_check(
@@ -185,7 +177,6 @@ def check_certificates(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def certified(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that the serving certificates of the API servers are valid for long enough."""
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, "certificate"):
         if status.serves is None:
@@ -209,7 +200,6 @@ def check_permissions(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def alike(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that each context has every permission that any other context has."""
     statuses = list(readable_clusters(judge, fleet_state, "rights"))
     require_two_clusters(statuses)
     judge.table(table.RIGHTS, table.rights(fleet_state))
@@ -240,13 +230,9 @@ def addressed(judge: Judge, fleet_state: Overview) -> None:
             judge.ok(_subject(status), f"{status.balancers} have an address")
         for path in status.addressless:
             namespace, _, name = path.partition("/")
-            judge.bad(
-                f"Service {path} on {_subject(status)}",
-                seen="its load balancer has no address",
-                about=ObjectRef("Service", name, namespace, "v1"),
-                name=str(_subject(status)),
-                code=f"load-balancer-pending:{path}",
-            )
+            service = Subject(f"Service {path} on {_subject(status)}", ObjectRef("Service", name, namespace, "v1"))
+            code = f"load-balancer-pending:{path}"
+            judge.bad(service, seen="its load balancer has no address", name=str(_subject(status)), code=code)
 
 
 @_check(
@@ -276,14 +262,8 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
         low, high = min(measured, key=lambda s: s.share[resource]), max(measured, key=lambda s: s.share[resource])
         most, least = high.share[resource], low.share[resource]
         summary = f"{high.name} has {most:.0%} of its {resource} requested, {low.name} {least:.0%}"
-        judge.that(
-            most - least <= IMBALANCE,
-            f"{resource} of the fleet",
-            seen=summary,
-            name=resource,
-            code="unbalanced-requests",
-            about=ObjectRef.for_name(resource),
-        )
+        subject = Subject(f"{resource} of the fleet", ObjectRef.for_name(resource))
+        judge.that(most - least <= IMBALANCE, subject, seen=summary, name=resource, code="unbalanced-requests")
 
 
 @_check(

@@ -45,19 +45,13 @@ def without_drift(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
     """Compares each declared set of objects in each cluster with the first cluster that could be read."""
     if not plan.sets:
         raise NotEvaluated("no set of objects is declared as identical", remedy="declare `sets` in the federation plan")
-    rows: list[dict[str, str]] = []
-    for set_plan in plan.sets:
-        rows += _compare(judge, fleet_state, set_plan)
-    judge.table("drift", rows)
+    judge.table("drift", [row for set_plan in plan.sets for row in _compare(judge, fleet_state, set_plan)])
 
 
 def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dict[str, str]]:
     object_set = ObjectRef.for_name(f"set {set_plan.name}")
-    reachable = {
-        status.name: fleet_state.clusters[status.name]
-        for status in readable_clusters(judge, fleet_state, "")
-        if status.name in fleet_state.clusters
-    }
+    names = [status.name for status in readable_clusters(judge, fleet_state, "")]
+    reachable = {name: fleet_state.clusters[name] for name in names if name in fleet_state.clusters}
     read = drift.gather(reachable, set_plan.wanted, set_plan.namespace, set_plan.labels)
     for name, problem in read.problems.items():
         judge.unsure(ObjectRef.for_name(f"{object_set} in {name}"), str(problem))

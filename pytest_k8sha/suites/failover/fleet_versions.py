@@ -40,13 +40,8 @@ def current(judge: Judge, fleet_state: Overview) -> None:
     require_two_clusters(statuses)
     newest = max(statuses, key=lambda s: s.speaks)
     for status in statuses:
-        summary = f"serves {status.spoken}, and {newest.name} {newest.spoken}"
-        judge.that(
-            newest.speaks - status.speaks <= 1,
-            ClusterSubject(status.name),
-            seen=summary,
-            code="api-server-version-skew",
-        )
+        subject, summary = ClusterSubject(status.name), f"serves {status.spoken}, and {newest.name} {newest.spoken}"
+        judge.that(newest.speaks - status.speaks <= 1, subject, seen=summary, code="api-server-version-skew")
 
 
 @_check(
@@ -61,7 +56,6 @@ def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def fitting(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that every kubelet is within the supported version skew of its API server."""
     for status in readable_clusters(judge, fleet_state, "version and latency", NODES, has_problem=lambda s: s.misfits):
         summary = ", ".join(f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items())
         versions_known = minor(status.version) and status.kubelets and all(map(minor, status.kubelets))

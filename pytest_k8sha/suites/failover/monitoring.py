@@ -101,7 +101,7 @@ def judge_loss(judge: Judge, subject: ClusterSubject | str, record: LossRecord, 
         return
     if not record.raised:
         if fired.lo > objectives.fires:
-            judge.bad(subject, seen=_describe_silence(record), remedy=_silence_remedy(record), code="no-alert")
+            _report_silence(judge, subject, record)
         else:
             judge.unsure(subject, f"the alerts could not be read during its loss: {'; '.join(last.rule_errors)}")
         return
@@ -121,32 +121,20 @@ def judge_loss(judge: Judge, subject: ClusterSubject | str, record: LossRecord, 
         in_time(f"{subject}: until {event}", duration, objectives.ends, remedy, code=code)
 
 
-def _describe_silence(record: LossRecord) -> str:
-    last = record.last_alert_poll
+def _report_silence(judge: Judge, subject: ClusterSubject | str, record: LossRecord) -> None:
+    last, remedy = record.last_alert_poll, ""
     alert = f"alert {record.cluster.alert}" if record.cluster.alert else "alert with its name in a label"
     parts = [f"no new {alert} fired within {record.time_to_alert().lo:.0f} s of its loss"]
-    if last.query_error:
-        parts.append("queries fail")
-    else:
-        parts.append(f"queries succeed {'without its data' if last.age is None else 'with its old data'}")
-    if failing := _new_rule_errors(record):
+    data = "without its data" if last.age is None else "with its old data"
+    parts.append("queries fail" if last.query_error else f"queries succeed {data}")
+    if failing := [error for error in last.rule_errors if error not in record.before.rule_errors]:
         parts.append(f"{len(failing)} alerting rules fail since the loss, such as {failing[0]}")
+        remedy = "put the alert for a lost cluster in a rule group that accepts a partial response"
     if new := sorted({alert.name for alert in record.new_alerts(last)}):
         parts.append(f"other new alerts: {', '.join(new[:5])}")
     if old := sorted({alert.name for alert in record.before.alerts or () if record.is_about_cluster(alert)}):
         parts.append(f"already firing before the loss: {', '.join(old[:5])}")
-    return "; ".join(parts)
-
-
-def _new_rule_errors(record: LossRecord) -> list[str]:
-    last = record.last_alert_poll
-    return [error for error in last.rule_errors if error not in record.before.rule_errors]
-
-
-def _silence_remedy(record: LossRecord) -> str:
-    if _new_rule_errors(record):
-        return "put the alert for a lost cluster in a rule group that accepts a partial response"
-    return ""
+    judge.bad(subject, seen="; ".join(parts), remedy=remedy, code="no-alert")
 
 
 @check(
@@ -182,12 +170,8 @@ def check_rules(monitoring: Monitoring, judge: Judge) -> None:
             reason = f"the global server has not loaded it; to ask the cluster's own, set clusters.{name}.server"
             _judge_loaded(judge, declared, loaded[plan.server], f" on {name}", skip_reason=reason)
     if not everywhere:
-        judge.bad(
-            ObjectRef.for_name(plan.server.url),
-            seen="no server has a rule",
-            remedy="load the alerting rules",
-            code="no-rules",
-        )
+        subject = ObjectRef.for_name(plan.server.url)
+        judge.bad(subject, seen="no server has a rule", remedy="load the alerting rules", code="no-rules")
 
 
 def _judge_server(judge: Judge, server: MetricsServer, plan: MonitoringPlan) -> list[LoadedRule]:

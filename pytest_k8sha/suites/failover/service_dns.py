@@ -160,33 +160,26 @@ def check_dns(fleet_overview: Overview, leads: list[ResolvedName], judge: Judge)
 
 
 def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedName]) -> None:
-    """Checks that each name resolves only to addresses of clusters that may serve it."""
     dns_names = [resolved for resolved in leads if resolved.asked]
     if not dns_names:
         raise NotEvaluated("no service with a name is declared", remedy="declare `services` in the federation plan")
     for resolved in dns_names:
-        if resolved.problem:
-            if resolved.silent:
-                judge.unsure(resolved, f"no clear answer: {resolved.problem}")
-            else:
-                observation = f"does not resolve: {resolved.problem}"
-                judge.bad(resolved, seen=observation, name=resolved.ref.name, code="name-not-resolved")
+        if resolved.problem and resolved.silent:
+            judge.unsure(resolved, f"no clear answer: {resolved.problem}")
+        elif resolved.problem:
+            observation = f"does not resolve: {resolved.problem}"
+            judge.bad(resolved, seen=observation, name=resolved.ref.name, code="name-not-resolved")
         if not resolved.addresses:
             continue
-        address_list = ", ".join(resolved.addresses)
-        service = resolved.service
+        observation, service = f"resolves to {', '.join(resolved.addresses)}", resolved.service
         if service.addresses:
-            judge.that(
-                set(resolved.addresses) <= set(service.addresses),
-                resolved,
-                seen=f"resolves to {address_list}",
-                name=resolved.ref.name,
-                code="unexpected-address:" + ",".join(sorted(set(resolved.addresses) - set(service.addresses))),
-            )
+            foreign = set(resolved.addresses) - set(service.addresses)
+            code = "unexpected-address:" + ",".join(sorted(foreign))
+            judge.that(not foreign, resolved, seen=observation, name=resolved.ref.name, code=code)
         elif service.object:
             _judge_owner(judge, fleet_state, resolved)
         else:
-            judge.unsure(resolved, f"resolves to {address_list}; the plan gives no `object` or `addresses`")
+            judge.unsure(resolved, f"{observation}; the plan gives no `object` or `addresses`")
 
 
 def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) -> None:
@@ -204,21 +197,17 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
         except K8shaError as error:
             unreadable[status.name] = str(error)
     foreign = [a for a in resolved.addresses if not {*owners.get(a, ())} & {*allowed}]
-    if not foreign:
-        description = ", ".join(f"{a} of {' and '.join(owners[a])}" for a in resolved.addresses)
-        if any({*owners[a]} - {*allowed} for a in resolved.addresses):  # for example, overlapping networks
-            explanation = f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}"
-            judge.unsure(resolved, explanation)
-        else:
-            judge.ok(resolved, f"resolves to {description}")
-        return
     unknown = [name for name in allowed if name in unreadable]
-    if unknown and not any(a in owners for a in foreign):
+    owner_of = {a: " and ".join(owners.get(a, ["no cluster of the fleet"])) for a in resolved.addresses}
+    observation = "resolves to " + ", ".join(f"{a} of {owner_of[a]}" for a in foreign or resolved.addresses)
+    mismatch = f"{observation}; expected {resolved.service.object} of {' or '.join(allowed)}"
+    if foreign and unknown and not any(a in owners for a in foreign):
         reason = f"resolves to {', '.join(foreign)}; owner unknown, cannot read {unknown[0]}: {unreadable[unknown[0]]}"
         judge.unsure(resolved, reason)
-        return
-    description = ", ".join(f"{a} of {' and '.join(owners.get(a, ['no cluster of the fleet']))}" for a in foreign)
-    observation = f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}"
-    judge.bad(
-        resolved, seen=observation, name=resolved.ref.name, code="unexpected-address:" + ",".join(sorted(foreign))
-    )
+    elif foreign:
+        code = "unexpected-address:" + ",".join(sorted(foreign))
+        judge.bad(resolved, seen=mismatch, name=resolved.ref.name, code=code)
+    elif any({*owners[a]} - {*allowed} for a in resolved.addresses):  # for example, overlapping networks
+        judge.unsure(resolved, mismatch)
+    else:
+        judge.ok(resolved, observation)

@@ -127,14 +127,8 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
         observation = f"{trial.second} never took over: it {no_requests} of users"
         judge.bad("the mechanism", seen=observation, name="mechanism", code="no-failover")
     if trial.given:
-        within(
-            judge,
-            f"users, when {trial.first} came back",
-            trial.waited(trial.given),
-            goals.rto,
-            name=trial.first,
-            code="outage-on-return",
-        )
+        subject = f"users, when {trial.first} came back"
+        within(judge, subject, trial.waited(trial.given), goals.rto, name=trial.first, code="outage-on-return")
     judge.timelines.append(trial.timeline)
     if not trial.no_ledger:
         little_lost(judge, trial, goals)
@@ -172,15 +166,8 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
         judge.that(
             not loss.altered, subject, seen=str(loss), rule=rule, remedy=remedy, name=clients, code="data-altered"
         )
-        within(
-            judge,
-            f"RPO of {clients}",
-            loss.rpo(trial.inject),
-            goals.rpo,
-            "acknowledge only writes that the standby has, or relax the RPO",
-            name=clients,
-            code="rpo-exceeded",
-        )
+        remedy = "acknowledge only writes that the standby has, or relax the RPO"
+        within(judge, f"RPO of {clients}", loss.rpo(trial.inject), goals.rpo, remedy, name=clients, code="rpo-exceeded")
 
 
 @_failover_check(
@@ -209,9 +196,8 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
         total = trial.rate * goals.window
         share = Interval(min(1.0, outage.failed / total), min(1.0, (outage.failed + outage.missed) / total))
         judge.measure(f"errors of {operation}", 100 * share.hi, "%", 100 * share.lo, 100 * share.hi)
-        summary = (
-            f"{outage.failed} of {outage.sent} failed: {100 * share.hi:.3g} % of the requests in {goals.window:g} s"
-        )
+        percentage = f"{100 * share.hi:.3g} % of the requests in {goals.window:g} s"
+        summary = f"{outage.failed} of {outage.sent} failed: {percentage}"
         match verdict(share, goals.errors / 100):
             case Verdict.PASSED:
                 judge.ok(operation, summary)
@@ -265,11 +251,9 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
         return
     for member, answers in (trial.late or {trial.first: 0}).items():
         if not answers:
-            judge.unsure(
-                trial.title,
-                f"no client wrote to {member} directly after it lost the write role, so a second writer may "
-                f"have gone unnoticed; set members.{member}.url to its direct URL",
-            )
+            problem = f"no client wrote to {member} directly after it lost the write role"
+            remedy = f"set members.{member}.url to its direct URL"
+            judge.unsure(trial.title, f"{problem}, so a second writer may have gone unnoticed; {remedy}")
     broken = "; ".join(f"{when}{problem}" for when, part in parts.items() if (problem := _overlapping_writers(part)))
     observation = broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}"
     judge.that(not broken, trial.title, seen=observation, name=name, code="split-brain")
@@ -307,15 +291,8 @@ def data_kept(judge: Judge, trial: Trial) -> None:
     judge.that(bool(primary_writes), subject, seen=observation, name=trial.first, code="no-writes-after-failback")
     lost_writes = sorted(standby_writes.keys() & {*loss.lost, *loss.corrupt})
     summary = f"{len(lost_writes)} of {len(standby_writes)} writes are lost"
-    remedy = f"bring {trial.first} up to date before it serves"
-    judge.that(
-        not lost_writes,
-        "what was written meanwhile",
-        seen=summary,
-        remedy=remedy,
-        name="ledger",
-        code="writes-lost-in-failback",
-    )
+    subject, remedy = "what was written meanwhile", f"bring {trial.first} up to date before it serves"
+    judge.that(not lost_writes, subject, seen=summary, remedy=remedy, name="ledger", code="writes-lost-in-failback")
     if failback and failback.refused:
         judge.skip("the order", f"the mechanism refused the failback, so a switch was used: {failback.refused}")
 
@@ -330,8 +307,7 @@ def _overlapping_writers(acks: list[AcknowledgedWrite]) -> str:
     """Describes the first member that wrote again after another one had taken over; empty if there is none."""
     terms = writer_terms(acks)
     for number, term in enumerate(terms):
-        earlier = [earlier_term.member for earlier_term in terms[:number]]
-        if term.member in earlier:
+        if any(earlier.member == term.member for earlier in terms[:number]):
             other = terms[number - 1]
             late = max(a.invoked for a in acks if a.member == term.member) - other.first.settled
             return (

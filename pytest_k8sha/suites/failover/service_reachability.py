@@ -70,7 +70,6 @@ def check_reachability(fleet: Fleet, federation_plan: Plan, judge: Judge) -> Non
 
 
 def judge_pods(judge: Judge, fleet: Mapping[str, Cluster], services: Sequence[ServicePlan]) -> None:
-    """Checks that pods in each cluster resolve each service, and get the expected response in time."""
     if not services:
         raise NotEvaluated("no service is declared", remedy="declare `services` in the federation plan")
     real = {}
@@ -147,9 +146,8 @@ def _by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
     The last target is the pod itself, which shows that the tunnel works and how much latency it adds.
     """
     itself = Target(f"http://127.0.0.1:{escape_pods.PORT}/hostname", expect=agent.pod.name)
-    targets = [
-        Relayed({**target.describe(), "agent": escape_pods.PORT}) for target in (*(s.target for s in services), itself)
-    ]
+    plain_targets = [*(service.target for service in services), itself]
+    targets = [Relayed({**target.describe(), "agent": escape_pods.PORT}) for target in plain_targets]
 
     def proxy_responds() -> bool:
         (lane,) = agent.batch([targets[-1].errand("")], TIMEOUT)
@@ -160,15 +158,11 @@ def _by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
     lanes = agent.batch([target.errand(marker) for target, marker in requests], TIMEOUT)
     if not all(lane.done for lane in lanes):  # the tunnel to the pod may be what timed out
         eventually(proxy_responds, what="the pod can still send HTTP requests", timeout=TIMEOUT)
-    measured = [
-        Reply(_result(target, marker, lane), lane.latency or TIMEOUT)
-        for (target, marker), lane in zip(requests, lanes, strict=True)
-    ]
+    exchanges = zip(requests, lanes, strict=True)
+    measured = [Reply(_result(target, marker, lane), lane.latency or TIMEOUT) for (target, marker), lane in exchanges]
     *replies, own_replies = [Replies(measured[start : start + TIMES]) for start in range(0, len(measured), TIMES)]
     overhead = max(reply.seconds for reply in own_replies)
-    return [
-        _timed(service, service_replies, overhead) for service, service_replies in zip(services, replies, strict=True)
-    ]
+    return [_timed(service, batch, overhead) for service, batch in zip(services, replies, strict=True)]
 
 
 def _result(target: Relayed, marker: str, lane: Lane) -> Result:

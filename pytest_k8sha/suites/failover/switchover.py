@@ -69,23 +69,17 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
     if len(terms) < 2:
         explanation = f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time"
         judge.unsure("the first failover", explanation)
-        return
-    if len(terms) > 2:
+    elif len(terms) > 2:
         after = terms[2].first.settled - terms[1].first.settled
-        judge.bad(
-            "a second failover",
-            seen=f"{terms[2].member} {verb} again {after:.1f} s after {terms[1].member} had taken over, "
-            f"and {objectives.calm:g} s of cooldown are required",
-            name="mechanism",
-            code="failover-flapping",
-        )
-        return
-    if trial.held < SECOND_FAULT_RATIO:
+        second = f"{terms[2].member} {verb} again {after:.1f} s after {terms[1].member} had taken over"
+        observation = f"{second}, and {objectives.calm:g} s of cooldown are required"
+        judge.bad("a second failover", seen=observation, name="mechanism", code="failover-flapping")
+    elif trial.held < SECOND_FAULT_RATIO:
         reason = f"the second fault lasted {trial.held:.1f} times as long as the first failover took: too short to tell"
         judge.unsure("a second failover", reason)
-        return
-    observation = f"none, though the second fault lasted {trial.held:.1f} times as long as the first took"
-    judge.ok("a second failover", observation)
+    else:
+        observation = f"none, though the second fault lasted {trial.held:.1f} times as long as the first took"
+        judge.ok("a second failover", observation)
 
 
 @_check(
@@ -114,14 +108,8 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
         judge.unsure(requests, f"cannot tell whether the command was refused: {trial.failed}")
     else:
         judge.that(not moved_writes, requests, seen=summary, name=trial.second, code="switched-to-unhealthy-member")
-    within(
-        judge,
-        f"users, when {trial.second} was ordered to serve",
-        trial.recovery(),
-        goals.pause,
-        "refuse a switchover to an unhealthy member",
-        name=trial.second,
-    )
+    subject, remedy = f"users, when {trial.second} was ordered to serve", "refuse a switchover to an unhealthy member"
+    within(judge, subject, trial.recovery(), goals.pause, remedy, name=trial.second)
 
 
 @_check(
@@ -160,11 +148,7 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
     failback_at = trial.returned.fault.start if trial.returned else float("inf")
     after = trial.inject.hi + goals.pause
     writes = [ack.member for ack in trial.acks["users"] if after < ack.invoked and ack.settled < failback_at]
-    reads = [
-        sample.instance
-        for sample in trial.reads.samples
-        if sample.ok and after < sample.sent and sample.done < failback_at
-    ]
+    reads = [s.instance for s in trial.reads.samples if s.ok and after < s.sent and s.done < failback_at]
     groups = [("who writes", "writes were acknowledged", writes), ("who reads", "reads were answered", reads)]
     if trial.no_ledger:
         groups = [("who reads", "reads were answered", writes)]
@@ -176,13 +160,8 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
         elif trial.by_status and members and moved_count == len(members):
             judge.unsure(clients, f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}")
         elif members:
-            judge.that(
-                moved_count == len(members),
-                clients,
-                seen=summary,
-                name="users",
-                code="readers-not-switched" if "reads" in description else "writers-not-switched",
-            )
+            code = "readers-not-switched" if "reads" in description else "writers-not-switched"
+            judge.that(moved_count == len(members), clients, seen=summary, name="users", code=code)
         else:
             judge.unsure(clients, f"no user got a response between the pause of {goals.pause:g} s and the failback")
     within(judge, "the pause for users", trial.recovery(), goals.pause, name="users")
@@ -190,7 +169,5 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
         skip_data_loss(judge, trial)
         return
     for clients, loss in require_losses(trial).items():
-        subject = f"what was written by {clients}"
-        judge.that(
-            loss.clean, subject, seen=str(loss), name=clients, code="data-altered" if loss.altered else "writes-lost"
-        )
+        code = "data-altered" if loss.altered else "writes-lost"
+        judge.that(loss.clean, f"what was written by {clients}", seen=str(loss), name=clients, code=code)
