@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 import signal
-import subprocess
+import subprocess  # noqa: TID251 - the test kills the run, and nothing else
 
 import pytest
 

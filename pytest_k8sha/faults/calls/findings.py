@@ -48,7 +48,7 @@ class Findings:
         return [run for run in self.runs if run.faults[-1].dependency == dependency]
 
     def smallest_sets(self) -> list[Run]:
-        """Returns a failed run for each smallest set of faults that fails the test, one for each set of dependencies."""
+        """Returns a failed run for each smallest set of faults that fails the test, one per set of dependencies."""
         failed: dict[frozenset[Dependency], Run] = {}
         for run in self.runs:
             if run.failed:

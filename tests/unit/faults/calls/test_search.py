@@ -16,7 +16,7 @@ LIMIT = 30.0
 
 
 class Application:
-    """A service is a function of ``call``, which returns whether a call succeeded. ``front`` gets the test's request."""
+    """A service is a function of ``call``, which returns whether a call succeeded. The test calls ``front``."""
 
     def __init__(self, **services):
         self.services, self.runs, self.restarted, self.state = services, 0, [], {}
