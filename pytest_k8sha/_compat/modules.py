@@ -255,6 +255,8 @@ MODULES = {
     "kubectl.sources": "clusters.verbs.sources",
     "kubectl.verbs": "clusters.verbs.verbs",
     "kubectl.wait": "clusters.verbs.wait",
+    "rules.lint.other_commands": "rules.lint.linter",
+    "rules.workloads.restarts.policies": "rules.workloads.restarts.admission",
     "rules.lint.tenants.objects": "_compat.lint_tables",
     "lint_engine.tree": "core.yaml_io.tree",
     "plugin.body": "plugin.failure_text",

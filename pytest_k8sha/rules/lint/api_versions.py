@@ -75,8 +75,7 @@ def class_of(version: str, kind: str) -> str:
 
 @cache
 def not_served(version: str, kind: str) -> NotServed | None:
-    """Returns why a kind is not served. None if it is, or if a CustomResourceDefinition or another tool may define
-    it."""
+    """Returns why a kind is not served. None if it is, or if a CRD or another tool may define it."""
     group = group_of(version)
     if class_of(version, kind) or (version, kind) == ("v1", "Event"):
         return None

@@ -70,9 +70,9 @@ def _violations(node: Node, shape: Shape) -> dict[str, list[Violation]]:
     for parent, schema in pending:
         for section, check in _checks_of(schema.name):
             violated[section] += check(parent)
-        for name, child in (
-            parent.value.items() if schema.name != "V2MetricIdentifier" else ()
-        ):  # any selector is accepted
+        if schema.name == "V2MetricIdentifier":
+            continue  # any selector is accepted
+        for name, child in parent.value.items():
             if type(child.value) in _NESTED and (below := schema.fields.get(name)):
                 if below.name:
                     pending.append((child, below))
@@ -165,9 +165,8 @@ def _items(node: Node) -> list[Node]:
     """Returns the values of a list or a mapping. A scalar stands for itself, unless it is empty."""
     if type(node.value) not in _NESTED:
         return [] if node.value == "" else [node]
-    return [
-        item for item in (node.value if type(node.value) is list else node.value.values()) if item.value is not None
-    ]
+    items = node.value if type(node.value) is list else node.value.values()
+    return [item for item in items if item.value is not None]
 
 
 def _is_replaced(node: Node) -> bool:
@@ -194,10 +193,7 @@ def _conditional(condition: str, check: Check) -> Check:
         if not violated or (clause != "set" and any(map(_is_replaced, nodes))):
             return []
         when = f" {keyword} {path} is {expected}"
-        return [
-            Violation(v.node, v.code, v.message, v.remedy, f"{when}{v.condition and ' and'}{v.condition}")
-            for v in violated
-        ]
+        return [replace(v, condition=f"{when} and{v.condition}" if v.condition else when) for v in violated]
 
     return check_if
 
@@ -222,10 +218,7 @@ def _alternative(text: str) -> tuple[Callable[[Any], object], str]:
         return lambda value: compiled().fullmatch(str(value)) and (parse is bool or _parses(parse, value)), expected
     is_negated, arguments = text.startswith("not "), text.removeprefix("not ").split()
     expected = f"{'anything but ' * is_negated}{'one of ' * (len(arguments) > 1)}{', '.join(arguments)}"
-    return (
-        lambda value: ((str(value).lower() if type(value) is bool else str(value)) in arguments) != is_negated,
-        expected,
-    )
+    return lambda v: ((str(v).lower() if type(v) is bool else str(v)) in arguments) != is_negated, expected
 
 
 def _parses(parse: Callable[[str], object], value: str) -> bool:
@@ -259,9 +252,8 @@ def _values(path: str, test: Callable[[Any], bool], expected: str, of_keys: bool
             value = key if of_keys else item.value
             if not test(value) and not PLACEHOLDER.search(str(value)):
                 message = "the key is not allowed" if of_keys else f"{_shown(item)} is not allowed"
-                violated.append(
-                    Violation(item, "invalid-key" if of_keys else "invalid-value", message, f"write {expected}")
-                )
+                code = "invalid-key" if of_keys else "invalid-value"
+                violated.append(Violation(item, code, message, f"write {expected}"))
     return violated
 
 
@@ -281,9 +273,8 @@ def _count(path: str, verb: str, names: list[str], node: Node) -> Iterator[Viola
     """Without names, counts the fields other than ``name``."""
     low, high = _COUNTS[verb]
     for parent in (item for child in _nodes(node, path) for item in _mappings(child)):
-        set_fields = [
-            k for k, v in parent.entries.items() if v.value not in _UNSET and (k in names if names else k != "name")
-        ]
+        present = (name for name, child in parent.entries.items() if child.value not in _UNSET)
+        set_fields = [name for name in present if (name in names if names else name != "name")]
         if not low <= len(set_fields) <= high:
             message = f"it has {' and '.join(set_fields)}" if set_fields else "a field is missing"
             yield Violation(parent, "one-of", message, f"set {verb} {', '.join(names or set_fields)}")
@@ -327,12 +318,8 @@ def _reference(path: str, verb: str, paths: list[str], node: Node) -> Iterator[V
     for name in names:
         if (name.raw in target_names) != (verb == "in") and not any(map(_is_replaced, [name, *targets])):
             message = f"{_shown(name)} is {'not' if verb == 'in' else 'also'} in {' or '.join(paths)}"
-            yield Violation(
-                name,
-                "invalid-reference",
-                message,
-                "use the same name in both" if verb == "in" else "change one of them",
-            )
+            remedy = "use the same name in both" if verb == "in" else "change one of them"
+            yield Violation(name, "invalid-reference", message, remedy)
 
 
 def _selects(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
@@ -350,9 +337,8 @@ def _within(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violati
         with suppress(ValueError):  # the format has a constraint of its own
             inner, outer = _network(item.value), _network(node.text(paths[0]) or "")
             if inner.version != outer.version or inner == outer or not inner.subnet_of(outer):
-                yield Violation(
-                    item, "contradicting-fields", f"it is not a part of {outer}", "write a smaller range in it"
-                )
+                remedy = "write a smaller range in it"
+                yield Violation(item, "contradicting-fields", f"it is not a part of {outer}", remedy)
 
 
 def _reserved(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:

@@ -133,11 +133,8 @@ class Fixer:
     @cached_property
     def _shareable_claims(self) -> set[tuple[str, str]]:
         claims = (claim for claim in self._applied.of_kind("PersistentVolumeClaim") if not claim.group)
-        return {
-            (claim.namespace, claim.name)
-            for claim in claims
-            if {"ReadWriteMany", "ReadOnlyMany"} & {*claim.data.get("spec", {}).get("accessModes", ())}
-        }
+        modes = {"ReadWriteMany", "ReadOnlyMany"}
+        return {(c.namespace, c.name) for c in claims if modes & {*c.data.get("spec", {}).get("accessModes", ())}}
 
 
 CHECK_FIXES: dict[str, Callable[[Fixer, Manifest, Workload, str], Fix]] = {
@@ -221,9 +218,6 @@ def _write(path: Path, findings: list[LintFinding]) -> list[LintFinding]:
 def _scalars(text: str) -> set[tuple[int, str, Any]]:
     """Returns each scalar with the number of its document and its field."""
     documents, mistakes = tree.parse(text)
-    return {(-1, mistake.message, None) for mistake in mistakes if mistake.fatal} | {
-        (number, node.field, node.value)
-        for number, document in enumerate(documents)
-        for node in document.root.walk()
-        if not isinstance(node.value, dict | list)
-    }
+    nodes = ((number, node) for number, document in enumerate(documents) for node in document.root.walk())
+    scalars = {(number, node.field, node.value) for number, node in nodes if not isinstance(node.value, dict | list)}
+    return scalars | {(-1, mistake.message, None) for mistake in mistakes if mistake.fatal}

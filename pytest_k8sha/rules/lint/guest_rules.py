@@ -59,8 +59,7 @@ def overlapping_ranges(location: FieldPath, pods: Iterable[str], services: Seque
 
 
 def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
-    """Applies the rules to the objects of a cluster, in the API version that it prefers. Raises `NotEvaluated` if there
-    is none."""
+    """Applies the rules to a cluster's objects in their preferred version. Raises `NotEvaluated` if there is none."""
     scope, rules = Scope(cluster.snapshot.of_kind), combined(*tables)
     objects = [(obj, rule) for kind, rule in rules.items() for obj in scope.objects(*kind)]
     if not objects:

@@ -4,29 +4,21 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from difflib import get_close_matches
 from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
+from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.lint import (
-    api_versions,
-    config_files,
-    constraints,
-    fixes,
-    objects,
-    origins,
-    other_commands,
-    rule_runner,
-    rules,
-    selectors,
-    skipped,
-    text_files,
-)
+from pytest_k8sha.rules.lint import config_files, fixes, objects, origins, rule_runner, rules, skipped, text_files
+from pytest_k8sha.rules.lint.api_versions import class_of
+from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
+from pytest_k8sha.rules.lint.constraints import PATCH
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
 from pytest_k8sha.rules.lint.manifest_set import CLUSTER_SCOPED, ManifestSet, usual_namespace
@@ -50,6 +42,12 @@ _PLACEHOLDER = re.compile(
     r"(\S+: +)?[^\s,]*?(<[\w -]+>|\$[{(]?[A-Za-z_]{2}|\{\{|__\w+__|%\w+%|\.\.\."
     r"|(?<![A-Z])(?<!Policy: )(REPLACE|CHANGE|YOUR)(?![\w.-]*: ))"  # not a key, EXCHANGE, or a CronJob's policy
 )
+_SELECTS_NOTHING = frozenset({"selects-no-pod", "selects-no-pods"})
+_SUFFIX = re.compile(r"-(svc|service|headless|pdb|budget|policy|netpol|deployment|deploy|app)$")
+_COMPARED = 200
+"""Limits the pod templates of a namespace that are compared with a selector."""
+_CONTINUITY = re.compile(r"(?m)^(?:business_services|annual_drills|improvements|incidents):")
+"""The top-level keys of the continuity files, except ``services``, which many other programs use."""
 
 
 @dataclass(slots=True)
@@ -97,7 +95,6 @@ class Result(LintResult):
 
     @property
     def unreadable(self) -> bool:
-        """Whether any input could not be read."""
         return any(f.rule is objects.UNREADABLE for f in self.findings)
 
     @property
@@ -166,7 +163,7 @@ def _with_reason(finding: LintFinding, text: Text, lines: list[str]) -> LintFind
         may_be_template = finding.rule is objects.REFUSED and near and not (text.group and text.group.followed)
         is_template = may_be_template and _PLACEHOLDER.match(near[-1], finding.column - 1, finding.column + 200)
         is_incomplete = may_be_template and not text.group and finding.code in {"", "missing-field"}
-        is_patch = is_incomplete and constraints.PATCH.search(text.path)  # of a kustomization that is not in the input
+        is_patch = is_incomplete and PATCH.search(text.path)  # of a kustomization that is not in the input
         return replace(finding, has_placeholder=True) if is_template or is_patch else finding
     if finding.object or "{{" in "".join(near):
         return replace(finding, code="not-rendered")
@@ -248,15 +245,10 @@ def _are_distinct(manifests: Iterable[Manifest]) -> bool:
     return all(paths.setdefault((m.group, m.kind, m.namespace, m.name), m.path) == m.path for m in manifests)
 
 
-def _by_object(manifests: Sequence[Manifest]) -> dict[tuple[str, str, str], Manifest]:
-    """Indexes manifests by kind, namespace and name. Where two API groups have the same kind, such as Service or
-    Gateway, the rules are about Kubernetes' own."""
-    ordered = sorted(manifests, key=lambda m: "." not in m.group or m.group.endswith(".k8s.io"))
-    return {(manifest.kind, manifest.namespace, manifest.name): manifest for manifest in ordered}
-
-
 def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> Iterator[LintFinding]:
-    manifests, fixer = _by_object(applied.manifests), fixes.Fixer(applied)
+    # Where two API groups have the same kind, such as Service or Gateway, the rules are about Kubernetes' own.
+    ordered = sorted(applied.manifests, key=lambda m: "." not in m.group or m.group.endswith(".k8s.io"))
+    manifests, fixer = {(m.kind, m.namespace, m.name): m for m in ordered}, fixes.Fixer(applied)
     unchecked = {id(manifest): manifest for manifest in applied.manifests}
     served = purposes(applied.inventory)
     for check, outcome in rules.judge(applied):
@@ -270,8 +262,7 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
             continue
         result.judged += 1
         if outcome.verdict is Verdict.FAILED:
-            is_selector = outcome.code in selectors.CODES
-            rated = selectors.rated(outcome, manifest, applied) if manifest and is_selector else outcome
+            rated = _rated(outcome, manifest, applied) if manifest and outcome.code in _SELECTS_NOTHING else outcome
             finding = _finding(manifest, rules.rule_of(check), rated, applied.manifests[0].path)
             finding = replace(finding, purpose=purpose) if (purpose := served.get(str(ref))) else finding
             yield fixer.with_fix(finding, manifest) if manifest else finding
@@ -291,9 +282,8 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
         is_used = f"{manifest.kind} {manifest.namespace}/{manifest.name}" in applied.inventory.indexes.template_users
         if is_used or (manifest.group, manifest.kind) in rules.READ_BY_RULES:
             continue  # checked as a part of another object, such as a Rollout
-        validated = api_versions.class_of(str(manifest.data["apiVersion"]), manifest.kind)
-        validated = validated if manifest.kind != "CustomResourceDefinition" else ""
-        reason = other_commands.reason_for(manifest) or (skipped.FIELDS_ONLY if validated else skipped.NO_RULE)
+        is_validated = class_of(str(manifest.data["apiVersion"]), manifest.kind) and manifest.kind != definitions.KIND
+        reason = reason_for(manifest) or (skipped.FIELDS_ONLY if is_validated else skipped.NO_RULE)
         result.skipped.append(manifest.as_skipped(reason))
 
 
@@ -314,3 +304,40 @@ def _finding(manifest: Manifest | None, rule: Rule, outcome: Finding, first_path
         object=manifest.ref if manifest else outcome.object,
         outcome=outcome,
     )
+
+
+def reason_for(manifest: Manifest) -> str:
+    """Returns the reason to list the object with; empty if no other command checks it."""
+    if (manifest.group, manifest.kind) == ("", "ConfigMap"):
+        texts = (manifest.data.get("data") or {}).values()
+        return "run k8sha bcp check on the file" if any(_CONTINUITY.search(str(text)) for text in texts) else ""
+    # The first test avoids importing the chaos rules for every other custom resource.
+    is_experiment = "chaos" in manifest.group and any(linter.group == manifest.group for linter in CHAOS_LINTERS)
+    return "run k8sha chaos lint on the file" if is_experiment else ""
+
+
+def _rated(finding: Finding, manifest: Manifest, applied: ManifestSet) -> Finding:
+    """A selector that matches nothing stays an error only if a workload has the name of its object, or nearly has its
+    labels. Otherwise it is a warning: another chart or repository may deploy its pods."""
+    spec, indexes = manifest.data["spec"], applied.inventory.indexes
+    selector = spec.get("podSelector") or spec.get("selector") or {}
+    required = dict(selector if manifest.kind == "Service" else selector.get("matchLabels") or {})
+    for term in () if manifest.kind == "Service" else selector.get("matchExpressions") or ():
+        required |= {term["key"]: term["values"][0]} if term["operator"] == "In" and term.get("values") else {}
+    pods = [(workload.name, workload.labels) for workload in indexes.workloads[manifest.namespace][:_COMPARED]]
+    pods += [(pod["metadata"]["name"], labels_of(pod)) for pod in indexes.pods[manifest.namespace][:_COMPARED]]
+    name = _SUFFIX.sub("", manifest.name)
+    if any(_SUFFIX.sub("", other) == name or _nearly_has(labels, required) for other, labels in pods):
+        return finding
+    return replace(finding, severity="warning", seen=f"{finding.seen}; its pods may be deployed from elsewhere")
+
+
+def _nearly_has(labels: Mapping[str, str], required: Mapping[str, str]) -> bool:
+    """Whether some value is there, perhaps misspelt or under another key, and no key has a quite different value."""
+    if any(key in labels and not _is_close(value, labels[key]) for key, value in required.items()):
+        return False
+    return any(_is_close(value, other) for value in required.values() for other in labels.values())
+
+
+def _is_close(value: str, other: str) -> bool:
+    return bool(get_close_matches(_SUFFIX.sub("", value.lower()), [_SUFFIX.sub("", other.lower())], cutoff=0.75))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -17,7 +16,7 @@ from pytest_k8sha.rules.lint.engine.finding import Report
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.workloads.custom_kinds import WORKLOAD_KINDS, WorkloadKind, by_group_and_kind, controller_labels
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
-from pytest_k8sha.rules.workloads.objects import annotations_of
+from pytest_k8sha.rules.workloads.objects import annotations_of, labels_of
 from pytest_k8sha.rules.workloads.workload import KINDS, has_template
 
 if TYPE_CHECKING:
@@ -29,26 +28,11 @@ QUIET_GROUPS = ("external-secrets.io", "bitnami.com", "k8sha.dev")
 QUIET_KINDS = frozenset(["GrafanaDashboard"])
 """Custom resources that create no pods or Services, in addition to the `PASSIVE_RESOURCES` of the systems."""
 
-CLUSTER_SCOPED = frozenset(
-    [
-        "Namespace",
-        "ClusterRole",
-        "ClusterRoleBinding",
-        "CustomResourceDefinition",
-        "PersistentVolume",
-        "StorageClass",
-        "PriorityClass",
-        "IngressClass",
-        "ValidatingWebhookConfiguration",
-        "MutatingWebhookConfiguration",
-        "ValidatingAdmissionPolicy",
-        "ValidatingAdmissionPolicyBinding",
-        "APIService",
-        "RuntimeClass",
-        "CSIDriver",
-        "ClusterConfiguration",
-    ]
-)
+CLUSTER_SCOPED = frozenset({"Namespace", "CustomResourceDefinition", "APIService", "ClusterConfiguration"})
+CLUSTER_SCOPED |= {"ClusterRole", "ClusterRoleBinding", "PriorityClass", "IngressClass", "RuntimeClass"}
+CLUSTER_SCOPED |= {"PersistentVolume", "StorageClass", "CSIDriver"}
+CLUSTER_SCOPED |= {"ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"}
+CLUSTER_SCOPED |= {"ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"}
 
 
 @dataclass
@@ -111,8 +95,7 @@ class ManifestSet:
         for manifest in self.of_kind("Pod", "Job", "CronJob"):
             obj = manifest.data
             template = obj if manifest.kind == "Pod" else _template(obj)
-            is_hook = "helm.sh/hook" in annotations_of(obj)
-            if not _is_custom(manifest) and template and not is_hook:
+            if not _is_custom(manifest) and template and "helm.sh/hook" not in annotations_of(obj):
                 workloads.append(Workload({**obj, "spec": {"template": template}}))
         return Inventory(workloads=workloads, services=self.inventory.services, limits=self.inventory.limits)
 
@@ -156,12 +139,11 @@ def usual_namespace(manifests: Iterable[Manifest]) -> str:
     """Returns the namespace for objects without one. Charts omit it from some templates, but install all into one
     namespace. So if the workloads and their Services name exactly one, it is used; otherwise ``default``."""
     usual = {*KINDS, "Service", "PodDisruptionBudget", "HorizontalPodAutoscaler", "Ingress"}
-    names = Counter(
-        m.namespace
-        for m in manifests
-        if m.namespace and (m.kind in usual or (_is_custom(m) and any(m.kind == e.kind for e in WORKLOAD_KINDS)))
-    )
-    return next(iter(names)) if len(names) == 1 else DEFAULT
+    placed = [manifest for manifest in manifests if manifest.namespace]
+    names = {m.namespace for m in placed if m.kind in usual}
+    custom = (m for m in placed if m.kind not in usual and _is_custom(m))
+    names |= {m.namespace for m in custom if any(m.kind == entry.kind for entry in WORKLOAD_KINDS)}
+    return names.pop() if len(names) == 1 else DEFAULT
 
 
 def _is_custom(manifest: Manifest) -> bool:
@@ -206,10 +188,6 @@ def _template(obj: Object) -> Object:
 def _pod(obj: Object, template: Object) -> Object:
     """Returns the pod that the object's controller would create."""
     owner = {"kind": "Job" if obj["kind"] == "CronJob" else obj["kind"], "name": obj["metadata"]["name"]}
-    meta = {
-        "name": obj["metadata"]["name"],
-        "namespace": obj["metadata"]["namespace"],
-        "labels": (template.get("metadata") or {}).get("labels") or {},
-        "ownerReferences": [{**owner, "controller": True}],
-    }
+    meta = {key: obj["metadata"][key] for key in ("name", "namespace")}
+    meta |= {"labels": labels_of(template), "ownerReferences": [{**owner, "controller": True}]}
     return {"kind": "Pod", "metadata": meta, "spec": template["spec"]}

@@ -169,7 +169,8 @@ def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
     if not pod.spec.get("hostNetwork"):
         message = f"it needs the pod network, but the agents that provide that network {need}"
         yield NEVER_READY.failed("no-host-network", at, message, "set hostNetwork: true", "warning")
-    if not any(_tolerates_not_ready(toleration) for toleration in pod.spec.get("tolerations") or ()):
+    keys = (t.get("key") for t in pod.spec.get("tolerations") or () if t.get("effect", "") in {"", "NoSchedule"})
+    if not any(key == NOT_READY_TAINT or not key for key in keys):
         message = f"it cannot be scheduled on a new cluster: no node is ready before the agents are, and they {need}"
         remedy = f"add a toleration with key: {NOT_READY_TAINT} and operator: Exists"
         yield NEVER_READY.failed("not-ready-not-tolerated", at / "tolerations", message, remedy, "warning")
@@ -177,18 +178,10 @@ def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
     unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", "25%")
     is_rolling = strategy.get("type", "RollingUpdate") == "RollingUpdate"
     if pod.spec.get("hostNetwork") and is_rolling and pod.replicas and not scaled(unavailable, pod.replicas, up=False):
-        yield NOT_REDUNDANT.failed(
-            "update-needs-spare-node",
-            FieldPath(pod.owner, ("spec", "replicas")),
-            f"an update stops no replica before a new one is ready, and each needs its own node, so it never ends "
-            f"on a cluster with {pod.replicas} eligible node{'s' if pod.replicas > 1 else ''}",
-            "set spec.strategy.rollingUpdate.maxUnavailable to 1",
-        )
-
-
-def _tolerates_not_ready(toleration: Object) -> bool:
-    matches_key = toleration.get("key") == NOT_READY_TAINT or not toleration.get("key")
-    return matches_key and toleration.get("effect", "") in {"", "NoSchedule"}
+        message = "an update stops no replica before a new one is ready, and each needs its own node, so it never ends "
+        message += f"on a cluster with {pod.replicas} eligible node{'s' if pod.replicas > 1 else ''}"
+        at, remedy = FieldPath(pod.owner, ("spec", "replicas")), "set spec.strategy.rollingUpdate.maxUnavailable to 1"
+        yield NOT_REDUNDANT.failed("update-needs-spare-node", at, message, remedy)
 
 
 def unknown_fields(fields: Object, allowed: Collection[str], at: FieldPath, rule: Rule) -> Iterator[Finding]:

@@ -72,6 +72,7 @@ CODES = {
 
 _HELM_SOURCE = re.compile(r"# Source: (\S+)")
 _STEP = re.compile(r"\[name=([^\]]*)\]|\[(\d+)\]|([^.\[\]]+)")
+_steps = lru_cache(maxsize=1024)(_STEP.findall)
 
 
 @dataclass(frozen=True)
@@ -127,11 +128,6 @@ class Manifest:
         return node, True
 
 
-@lru_cache(maxsize=1024)
-def _steps(path: str) -> list[tuple[str, str, str]]:
-    return _STEP.findall(path)
-
-
 def _member(node: tree.Node, name: str, index: str) -> tree.Node | None:
     if index:
         return node.members[int(index)] if int(index) < len(node.members) else None
@@ -164,7 +160,8 @@ def read(text: Text) -> Document:
     if template := _template_syntax(text, mistakes):
         if may_be_foreign:
             return not_a_manifest
-        finding = _finding(UNREADABLE, text, template, "it has {{, as templates do, and was not rendered")
+        message = "it has {{, as templates do, and was not rendered"
+        finding = UNREADABLE.finding(text.path, template.line, template.column, template.field, message)
         remedy = "render it with its template engine and pipe the result to k8sha lint -, or quote a literal {{"
         return Document(findings=[secret_values.without_key(replace(finding, remedy=remedy))])
     roots = [(root, document.shared) for document in documents for root in _objects(document.root)]
@@ -174,7 +171,8 @@ def read(text: Text) -> Document:
         if not text.explicit and not any(_is_manifest(root) for root, _ in roots):
             return not_a_manifest
     for mistake in mistakes:
-        finding = _finding(UNREADABLE if mistake.fatal else TWICE, text, mistake, mistake.message)
+        rule = UNREADABLE if mistake.fatal else TWICE
+        finding = rule.finding(text.path, mistake.line, mistake.column, mistake.field, mistake.message)
         if _is_escaped_dollar(text, mistake):
             message = "\\$ is not an escape sequence of YAML"
             finding = replace(finding, message=message, remedy="remove the backslash before each $")
@@ -205,8 +203,7 @@ def _is_escaped_dollar(text: Text, mistake: tree.Mistake) -> bool:
 
 
 def _objects(root: tree.Node) -> list[tree.Node]:
-    """Returns the objects of a document. The items of a list such as DeploymentList may leave out apiVersion and
-    kind."""
+    """Returns the objects of a document. Those in a list such as DeploymentList may leave out apiVersion and kind."""
     kind = root.text("kind") or ""
     if root.value is None or (kind == "List" and root.get("items") is None):
         return []
@@ -225,9 +222,8 @@ def _is_manifest(root: tree.Node) -> bool:
     version, kind = (entries[name].raw if name in entries else "" for name in ("apiversion", "kind"))
     if "metadata" in entries and entries["metadata"].entries:
         return bool(version or kind)
-    return version.startswith(CONFIGURATION_GROUPS) or (
-        kind in api_versions.SERVED and bool(version or "spec" in entries)
-    )
+    is_built_in = kind in api_versions.SERVED and bool(version or "spec" in entries)
+    return is_built_in or version.startswith(CONFIGURATION_GROUPS)
 
 
 def _read_object(result: Document, path: str, root: tree.Node, source: str, *, shared: bool) -> None:
@@ -239,12 +235,12 @@ def _read_object(result: Document, path: str, root: tree.Node, source: str, *, s
         result.skipped.append(Skipped("object", name, skipped.ENCRYPTED, path, root.line + 1))
         result.complete &= kind in {"Secret", "ConfigMap"} or "ENC[" in kind or "." in version
         return
+    metadata = None  # for the documents of other tools, which have no name
     if kind and version.startswith(CONFIGURATION_GROUPS):
         metadata = {"name": root.text("clusterName") or "kubernetes"}
-        result.manifests.append(Manifest(path, root, {**_data(root, []), "metadata": metadata}, shared, source))
-        return
-    if not root.text("metadata", "name") and (version.rpartition("/")[0], kind) in list(resource_fields.FILE_KINDS):
+    elif not root.text("metadata", "name") and (version.rpartition("/")[0], kind) in list(resource_fields.FILE_KINDS):
         metadata = {"name": path, "namespace": root.text("metadata", "namespace") or ""}
+    if metadata:
         result.manifests.append(Manifest(path, root, {**_data(root, []), "metadata": metadata}, shared, source))
         return
     if not _is_object(report, root):
@@ -329,17 +325,12 @@ def _check_custom_resource(manifest: Manifest) -> list[LintFinding]:
 
 
 def _unresolved(manifest: Manifest, node: tree.Node) -> LintFinding:
-    """Reports a variable such as ``${REPLICAS}`` in a non-string field. GNU envsubst supports only the simplest
-    form."""
+    """Reports a variable such as ``${REPLICAS}`` in a non-string field. GNU envsubst knows only the simplest form."""
     tool = "flux envsubst" if re.search(r"\$\{\w+[^\w}]", node.raw) else "envsubst"
     command = f"… | {tool}" if manifest.path == STDIN else f"{tool} < {argument(manifest.path)}"
     message = f"it has the variable {Variables.describe(node)} and was not rendered: {command} | k8sha lint -"
     remedy = "export the variables and substitute them, or give each a default, as in ${replicas:=3}"
     return LintFinding(manifest.path, *node.place, UNREADABLE, UNREADABLE.severity, node.field, message, remedy)
-
-
-def _finding(rule: Rule, text: Text, mistake: tree.Mistake, message: str) -> LintFinding:
-    return rule.finding(text.path, mistake.line, mistake.column, mistake.field, message)
 
 
 def _helm_sources(text: str) -> list[tuple[int, str]]:
@@ -368,8 +359,7 @@ def _is_object(report: Report, root: tree.Node) -> bool:
 
 
 def _check_fields(manifest: Manifest, shape: Shape) -> list[LintFinding]:
-    """Reports the fields that the API server would reject or drop. Empty fields are common in Helm's output, and count
-    as absent."""
+    """Reports the fields that the API server would reject or drop. Empty fields, common with Helm, count as absent."""
     report = Report(manifest.path, api="the kind")
     structure.check(report, manifest.root, shape)
     rated = (kinds.rated(f, shape) if f.rule is structure.UNKNOWN else f for f in report.findings)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import output
 from pytest_k8sha.rules.lint.engine.sarif import sarif_notification
-from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE, Skipped
+from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
@@ -28,7 +28,14 @@ def text(result: Result, fixed: Sequence[LintFinding] = ()) -> Iterator[str]:
 
 def _not_checked(result: Result) -> Iterator[str]:
     yield from result.notes
-    yield from _skipped_lines(result.skipped)
+    groups: dict[tuple[str, str], Counter[str]] = {}
+    for entry in result.skipped:  # one line for each type and reason; objects are counted by kind
+        name = entry.kind if entry.type == "object" and entry.reason in {NO_RULE, FIELDS_ONLY} else entry.name
+        groups.setdefault((entry.type, entry.reason), Counter())[name] += 1
+    for (type_, reason), names in groups.items():
+        listed = ", ".join(name if count == 1 else f"{name} ({count})" for name, count in names.most_common(NAMED))
+        remainder = f" and {len(names) - NAMED} more in --format json" if len(names) > NAMED else ""
+        yield f"not checked: {names.total()} {type_}{'s' if names.total() > 1 else ''} ({reason}): {listed}{remainder}"
     if result.nothing_checked:
         yield "nothing was checked" + ": no rule applies to any of the objects" * bool(result.objects)
     if result.unknown:
@@ -38,20 +45,7 @@ def _not_checked(result: Result) -> Iterator[str]:
         yield f"not checked, because they need a cluster: {', '.join(rules.NEED_A_CLUSTER)}"
 
 
-def _skipped_lines(skipped: Sequence[Skipped]) -> Iterator[str]:
-    """One line for each type and reason. Objects are counted by kind."""
-    groups: dict[tuple[str, str], Counter[str]] = {}
-    for entry in skipped:
-        name = entry.kind if entry.type == "object" and entry.reason in {NO_RULE, FIELDS_ONLY} else entry.name
-        groups.setdefault((entry.type, entry.reason), Counter())[name] += 1
-    for (type_, reason), names in groups.items():
-        listed = ", ".join(name if count == 1 else f"{name} ({count})" for name, count in names.most_common(NAMED))
-        remainder = f" and {len(names) - NAMED} more in --format json" if len(names) > NAMED else ""
-        yield f"not checked: {names.total()} {type_}{'s' if names.total() > 1 else ''} ({reason}): {listed}{remainder}"
-
-
 def as_dict(result: Result, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:
-    """Returns the result as JSON data."""
     unknown = [{"rule": rule, "subject": subject, "reason": reason} for rule, subject, reason in result.unknown]
     return {
         **output.as_dict(result, fixed),

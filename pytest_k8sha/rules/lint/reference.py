@@ -57,7 +57,6 @@ def descriptions() -> dict[str, dict[str, Any]]:
 
 
 def markdown() -> str:
-    """Returns the reference page."""
     parts = [PREFACE]
     for rule, reads in rules().items():
         parts += [f"## {rule.id}\n", f"**{rule.title}** ({rule.severity}). {rule.why}\n", f"Remedy: {rule.remedy}.\n"]

@@ -25,19 +25,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
-BUILT_IN = LintRules.of(
-    scripts,
-    backups,
-    kubectl,
-    servers,
-    health_checks,
-    container_spec,
-    limits,
-    peers,
-    roles,
-    definitions,
-    cluster_wide_policies,
-)
+_CONTAINER_MODULES = (scripts, backups, kubectl, servers, health_checks, container_spec)
+BUILT_IN = LintRules.of(*_CONTAINER_MODULES, limits, peers, roles, definitions, cluster_wide_policies)
 CONTAINER_RULES = BUILT_IN.containers
 
 

@@ -1,9 +1,9 @@
-"""The checks that run on manifests. Each uses the same function as on a cluster, without the input that manifests
-cannot provide."""
+"""The checks that run on manifests: the same functions as on a cluster, without the input that manifests lack."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from functools import cache
 from typing import TYPE_CHECKING
 
@@ -32,19 +32,8 @@ SEVERITIES: dict[CheckSeverity, Severity] = {
 }
 """The lint severity for each check severity."""
 
-READ_BY_RULES = {
-    ("gateway.networking.k8s.io", kind)
-    for kind in (
-        "Gateway",
-        "ListenerSet",
-        "ReferenceGrant",
-        "HTTPRoute",
-        "GRPCRoute",
-        "TLSRoute",
-        "TCPRoute",
-        "UDPRoute",
-    )
-}
+_ROUTE_KINDS = ("HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute")
+READ_BY_RULES = {("gateway.networking.k8s.io", k) for k in ("Gateway", "ListenerSet", "ReferenceGrant", *_ROUTE_KINDS)}
 """Custom resources that a rule reads, and that are not always the subject of a result."""
 
 NEED_A_CLUSTER = {spec.id: spec.needs_cluster for spec in bundled_checks().values() if spec.needs_cluster}
@@ -54,11 +43,8 @@ NEED_A_CLUSTER = {spec.id: spec.needs_cluster for spec in bundled_checks().value
 def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
     """Yields the check id and the result for each rule and subject."""
     for spec in installed_checks().values():
-        try:
-            for result in spec.on_manifests(applied) if spec.on_manifests else ():
-                yield spec.id, result
-        except NotEvaluated:  # there is no subject
-            continue
+        with suppress(NotEvaluated):  # there is no subject
+            yield from ((spec.id, result) for result in (spec.on_manifests(applied) if spec.on_manifests else ()))
     custom = grouped(((m.data["apiVersion"], m.kind), m.data) for m in applied.manifests if is_custom(m.data))
     functions = functions_for(custom) if custom else []
     for system in systems() if custom else ():
@@ -72,7 +58,6 @@ def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
 
 @cache
 def rule_of(check: str) -> Rule:
-    """Returns a check as a lint rule."""
     spec = installed_checks()[check]
     page = "docs/checks.md" if spec.on_manifests else "docs/writing-systems.md"
     return Rule(check, SEVERITIES[spec.severity], spec.title, spec.why, spec.remedy.rstrip("."), page=page)

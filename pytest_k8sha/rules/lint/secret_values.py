@@ -23,8 +23,8 @@ def without_values(findings: list[LintFinding], root: Node) -> list[LintFinding]
     nodes = {node.field: node for node in root.walk()}
     result = []
     for finding in findings:
-        node, message, remedy = nodes[finding.field], finding.message, finding.remedy
-        message = message.replace(structure.describe_value(node), structure.describe_type(node))
+        node, remedy = nodes[finding.field], finding.remedy
+        message = finding.message.replace(structure.describe_value(node), structure.describe_type(node))
         if remedy in {f"write {node.raw}", f'write "{node.raw}"'}:
             remedy = "remove the quotes" if node.style else "put the value in quotes"
         result.append(without_key(replace(finding, message=message, remedy=remedy)))
@@ -39,19 +39,15 @@ def not_encoded(path: str, root: Node, rule: Rule) -> list[LintFinding]:
         return []
     message = "it is not base64, so the API server rejects the Secret"
     remedy = "encode the value in base64, or put it under stringData"
-    return [
-        without_key(
-            LintFinding(path, *node.key_place, rule, rule.severity, node.field, message, remedy, code="not-base64")
-        )
-        for node in data.entries.values()
-        if isinstance(node.value, str) and _NOT_BASE64.search(node.value) and not _REPLACED.search(node.value)
-    ]
+    encoded = (node for node in data.entries.values() if isinstance(node.value, str))
+    invalid = (node for node in encoded if _NOT_BASE64.search(node.value) and not _REPLACED.search(node.value))
+    fields = ((*node.key_place, rule, rule.severity, node.field) for node in invalid)
+    return [without_key(LintFinding(path, *field, message, remedy, code="not-base64")) for field in fields]
 
 
 def without_key(finding: LintFinding) -> LintFinding:
     """Returns the finding without a malformed key, which may contain a value."""
-    match = _NOT_A_KEY.search(finding.field)
-    if match is None:
+    if (match := _NOT_A_KEY.search(finding.field)) is None:
         return finding
     message = re.sub(r"^the key .* is given twice", "a key is given twice", finding.message, flags=re.DOTALL)
     return replace(finding, field=finding.field[: match.start()].rpartition(".")[0], message=message, edits=())

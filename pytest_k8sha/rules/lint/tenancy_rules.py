@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy import grants, resource_limits
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
@@ -80,13 +81,9 @@ def default_accounts(applied: ManifestSet) -> Iterator[Finding]:
             yield _without_finding(manifest, roles)
             continue
         names = ", ".join(name if name.startswith("Group ") else "ServiceAccount default" for name in subjects)
-        yield Finding.failed(
-            subject(manifest.data),
-            f"it grants {names} the rule {grants.format_rule(excess[0].rule)} of {excess[0].source}",
-            about=manifest,
-            field="subjects",
-            code="default-account-bound",
-        )
+        text = f"it grants {names} the rule {grants.format_rule(excess[0].rule)} of {excess[0].source}"
+        binding = subject(manifest.data)
+        yield Finding.failed(binding, text, about=manifest, field="subjects", code="default-account-bound")
 
 
 def public_subjects(applied: ManifestSet) -> Iterator[Finding]:
@@ -114,28 +111,20 @@ def _failed(manifest: Manifest, grant: Grant, field: str) -> Finding:
 
 def _has_pod_controller(applied: ManifestSet, namespace: str) -> bool:
     """Whether a Role of the namespace lets the service account of one of its workloads create pods."""
-    roles = {
-        role.name
-        for role in applied.of_kind("Role")
-        if role.namespace == namespace
-        and any(Rule.of(rule).matches(Pair("create", "", "pods")) for rule in role.data.get("rules") or [])
-    }
-    accounts = {
-        entry.get("name")
-        for binding in applied.of_kind("RoleBinding")
-        if binding.namespace == namespace and value_at(binding.data, "roleRef.name") in roles
-        for entry in binding.data.get("subjects") or []
-        if entry.get("kind") == "ServiceAccount"
-    }
+    roles = (role for role in applied.of_kind("Role") if role.namespace == namespace)
+    rules = ((role.name, Rule.of(rule)) for role in roles for rule in role.data.get("rules") or [])
+    creators = {name for name, rule in rules if rule.matches(Pair("create", "", "pods"))}
+    bindings = (binding.data for binding in applied.of_kind("RoleBinding") if binding.namespace == namespace)
+    subjects = (s for b in bindings if value_at(b, "roleRef.name") in creators for s in b.get("subjects") or [])
+    accounts = {entry.get("name") for entry in subjects if entry.get("kind") == "ServiceAccount"}
     workloads = applied.inventory.indexes.workloads[namespace]
     return any(value_at(w.obj, "spec.template.spec.serviceAccountName") in accounts for w in workloads)
 
 
 def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
     """Each NetworkPolicy is valid and, if the manifests include the pods, selects at least one."""
-    manifests = _of_kind(applied, NETWORKING, "NetworkPolicy")
-    if not manifests:  # importing their model takes longer than linting most folders
-        return
+    if not (manifests := _of_kind(applied, NETWORKING, "NetworkPolicy")):
+        return  # importing their model takes longer than linting most folders
     from pytest_k8sha.rules.tenancy.network import policy
     from pytest_k8sha.rules.tenancy.network.reachability import unused
 
@@ -144,29 +133,18 @@ def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
         problems: list[FileProblem] = []
         written = policy.read(manifest.data, {}, manifest.path, manifest.namespace, problems)
         for problem in problems:
-            yield Finding.failed(
-                manifest.data,
-                problem.message,
-                remedy="correct the field",
-                field=problem.field,
-                code=f"invalid-field:{problem.field}",
-            )
+            field, code = problem.field, f"invalid-field:{problem.field}"
+            yield Finding.failed(manifest.data, problem.message, remedy="correct the field", field=field, code=code)
         policies += [written] if written and applied.shows_pods(manifest.namespace) else []
     without_pods = {str(written): reason for written, reason in unused(policies, _pods(applied))}
     for written in policies:
         ref = ObjectRef("NetworkPolicy", written.name, written.namespace, f"{NETWORKING}/v1")
-        if str(written) in without_pods and _has_pod_controller(applied, written.namespace):
-            reason = f"a workload of {written.namespace} may create pods that no manifest shows"
-            yield Finding.inconclusive(ref, reason)
-            continue
-        yield Finding.that(
-            str(written) not in without_pods,
-            ref,
-            without_pods.get(str(written), "it selects pods"),
-            remedy="make spec.podSelector match spec.template.metadata.labels of the intended pods",
-            field="spec.podSelector",
-            code="selects-no-pods",
-        )
+        is_used, text = str(written) not in without_pods, without_pods.get(str(written), "it selects pods")
+        if not is_used and _has_pod_controller(applied, written.namespace):
+            yield Finding.inconclusive(ref, f"a workload of {written.namespace} may create pods that no manifest shows")
+        else:
+            remedy = "make spec.podSelector match spec.template.metadata.labels of the intended pods"
+            yield Finding.that(is_used, ref, text, remedy=remedy, field="spec.podSelector", code="selects-no-pods")
 
 
 def _pods(applied: ManifestSet) -> dict[str, list[Pod]]:
@@ -193,44 +171,32 @@ def operations(applied: ManifestSet) -> Iterator[Finding]:
             yield _operations(manifest.data, rule, f"webhooks[{index}].rules")
     for manifest in _of_kind(applied, ADMISSION, "ValidatingAdmissionPolicy"):
         constraints = (manifest.data.get("spec") or {}).get("matchConstraints") or {}
-        rule = AdmissionRule(
-            f"policy {manifest.name}", manifest.data, tuple(constraints.get("resourceRules") or ()), ""
-        )
+        rules = tuple(constraints.get("resourceRules") or ())
+        rule = AdmissionRule(f"policy {manifest.name}", manifest.data, rules, "")
         yield _operations(manifest.data, rule, "spec.matchConstraints.resourceRules")
 
 
 def _operations(obj: Object, rule: AdmissionRule, field: str) -> Finding:
     resources = rule.only_new()
-    observation = f"{rule.name} validates {', '.join(resources)} on CREATE, but not on UPDATE"
-    return Finding.that(
-        not resources,
-        obj,
-        observation if resources else "it validates updates",
-        field=field,
-        code=f"update-not-validated:{rule.name.partition(' ')[2]}",
-    )
+    text = f"{rule.name} validates {', '.join(resources)} on CREATE, but not on UPDATE"
+    code = f"update-not-validated:{rule.name.partition(' ')[2]}"
+    return Finding.that(not resources, obj, text if resources else "it validates updates", field=field, code=code)
 
 
 def quotas(applied: ManifestSet) -> Iterator[Finding]:
     """A namespace with a ResourceQuota limits every resource that it shares with other namespaces."""
-    by_namespace: dict[str, list[resource_limits.Quota]] = {}
-    for manifest in _of_kind(applied, "", "ResourceQuota"):
-        by_namespace.setdefault(manifest.namespace, []).append(resource_limits.quota_of(manifest.data))
-    for namespace, written in by_namespace.items():
+    manifests = _of_kind(applied, "", "ResourceQuota")
+    for namespace, written in grouped((m.namespace, resource_limits.quota_of(m.data)) for m in manifests).items():
         if all(quota.classes and all(name.startswith("system-") for name in quota.classes) for quota in written):
             continue  # not a tenant: some clusters require this quota for an add-on's critical pods
         if all(name.startswith("count/") and "." in name for quota in written for name in quota.hard or [""]):
             continue  # it comes with an add-on, and limits only the number of its objects
         results = resource_limits.bounded(namespace, written)
         unbounded = {result.subject.partition(": ")[2]: result.seen for result in results if not result.is_passed}
-        reasons = {reason: [name for name in unbounded if unbounded[name] == reason] for reason in unbounded.values()}
+        reasons = grouped((reason, name) for name, reason in unbounded.items())
         indexes = applied.inventory.indexes
         pods = {str(workload): workload.pod for workload in indexes.workloads[namespace]}
-        yield Finding.that(
-            not unbounded,
-            ObjectRef("ResourceQuota", written[0].name, namespace),
-            "; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items()) or "all are limited",
-            remedy=QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded),
-            field="spec.hard",
-            code="unbounded-resources",
-        )
+        ref, code = ObjectRef("ResourceQuota", written[0].name, namespace), "unbounded-resources"
+        text = "; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items()) or "all are limited"
+        remedy = QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded)
+        yield Finding.that(not unbounded, ref, text, remedy=remedy, field="spec.hard", code=code)

@@ -93,8 +93,7 @@ def extract(path: str, text: str) -> tuple[list[TextFile], str]:
     for part in _SEPARATOR.split(text):
         # In YAML, a configuration is the indented value of a key.
         unindented = "" if "apiVersion" in part else "\n".join(re.findall(r"(?m)^[a-z].*", part.replace("\r", "\n")))
-        is_file = bool(unindented) and _format_of(TextFile("", unindented)) is not None
-        if is_file:
+        if is_file := bool(unindented) and _format_of(TextFile("", unindented)) is not None:
             files.append(TextFile(path, part.removeprefix("---"), first_line=lines))
         rest.append("\n" * part.count("\n") if is_file else part)
         lines += part.count("\n")
@@ -115,13 +114,8 @@ def mistakes_in(files: Iterable[TextFile]) -> Iterator[Finding]:
             by_format.setdefault(text_format, {})[readable] = file
     for text_format, members in by_format.items():
         for finding in text_format.mistakes(list(members)):
-            file, line = _file_and_line(finding)
-            yield moved(finding, members[file].at_line(line + file.first_line))
-
-
-def _file_and_line(finding: Finding) -> tuple[TextFile, int]:
-    at = source_of(finding)
-    return at.file, at.line or 0
+            at = source_of(finding)
+            yield moved(finding, members[at.file].at_line((at.line or 0) + at.file.first_line))
 
 
 def findings_in(files: Iterable[TextFile]) -> list[LintFinding]:
@@ -150,8 +144,6 @@ def lint_config_maps(
         for key, text in (config_map.get("data") or {}).items()
         if isinstance(text, str) and _format_of(file := TextFile(str(key), text), formats) and not file.is_template
     }
-    mistakes = []
-    for finding in mistakes_in(locations):
-        file, line = _file_and_line(finding)
-        mistakes.append(moved(finding, locations[file].at_line(line)))
+    sources = ((finding, source_of(finding)) for finding in mistakes_in(locations))
+    mistakes = [moved(finding, locations[at.file].at_line(at.line or 0)) for finding, at in sources]
     return [location.obj for file, location in locations.items() if not why_unchecked(file, formats)], mistakes

@@ -183,7 +183,8 @@ def find(files: Collection[Path], explicit: Collection[Path]) -> Unrendered:
             else:
                 result.roots.append(package)
     for file, path in real.items():
-        if path in in_charts and "templates" not in path.parts and _is_manifest(text_of(file)):
+        text = text_of(file) if path in in_charts and "templates" not in path.parts else ""
+        if KIND.search(text) and re.search(r"(?m)^apiVersion:", text):
             result.skipped.append(Skipped("file", str(file), "in a chart, but not among its templates", str(file)))
     result.roots.sort(key=lambda package: package.file)
     result.files = {file for file, path in real.items() if path in included and path in candidates}
@@ -204,10 +205,6 @@ def _changed_kinds(folder: Path, data: dict[str, Any]) -> set[str] | None:
             kinds |= {patch["target"]["kind"]} if "target" in patch else {*KIND.findall(text)} or {""}
         return kinds if data.keys() <= _HARMLESS and all(kind.isalnum() for kind in kinds) else None
     return None
-
-
-def _is_manifest(text: str) -> bool:
-    return bool(KIND.search(text) and re.search(r"(?m)^apiVersion:", text))
 
 
 def _is_chart_crd(file: Path) -> bool:

@@ -34,6 +34,8 @@ _LOCAL = _HARMLESS | {
 }
 """Programs that cannot copy a dump out of the container."""
 _VERIFIES = re.compile(r"(?i)\bgrep\b.*dump|restore\b|\bwc -c|\bstat -|PIPESTATUS")
+_MORE_OPTIONS = re.compile(r"(?i)\$[{(]?(?:@|\*|\w*(?:opt|arg|flag|param|extra))")
+"""Matches a variable that may hold further options."""
 
 
 def dumps_of(script: Script) -> Iterator[tuple[Command, Command, Dump]]:
@@ -52,37 +54,26 @@ def script_mistakes(script: Script) -> Iterator[Finding]:
     """Checks a script whose exit code decides whether a backup succeeded."""
     dumps = list(dumps_of(script))
     for command, inner, dump in dumps:
-        if not any(map(_is_options, inner.argv)):
+        if not any(map(_MORE_OPTIONS.match, inner.argv)):
             for code, message, remedy in dump.advice(inner.argv):
                 yield mistakes.INCOMPLETE_BACKUP.failed(code, script.at(command), message, remedy, "note")
     if not dumps or not script.shell or script.is_open:
         return
     verifies = _VERIFIES.search(script.text)
     for command, inner, _ in dumps:
-        is_checked = command.writer is not command and "$?" in script.text
-        if (
-            command.pipeline[1:]
-            and not (verifies or is_checked)
-            and not may_be_on(script, command.writer, "", "pipefail")
-        ):
-            yield HIDDEN_FAILURE.failed(
-                "no-pipefail",
-                script.at(command),
-                f"{inner.program} is piped without pipefail: if it fails, the pipe still succeeds with an empty or "
-                "truncated dump",
-                "start the script with set -eo pipefail"
-                + ("" if script.shell == "bash" else "; in an image based on Debian or Ubuntu, also run it with bash"),
-            )
+        is_checked = verifies or (command.writer is not command and "$?" in script.text)
+        if command.pipeline[1:] and not is_checked and not may_be_on(script, command.writer, "", "pipefail"):
+            effect = "if it fails, the pipe still succeeds with an empty or truncated dump"
+            message = f"{inner.program} is piped without pipefail: {effect}"
+            remedy = "start the script with set -eo pipefail"
+            if script.shell != "bash":
+                remedy += "; in an image based on Debian or Ubuntu, also run it with bash"
+            yield HIDDEN_FAILURE.failed("no-pipefail", script.at(command), message, remedy)
     steps = [(command, inner.program) for command, inner, _ in dumps]
     uploads = [c for c in script.commands[script.commands.index(dumps[0][0]) :] if c.program in catalogue().uploads]
     steps += [(command, command.program) for command in uploads if {"cp", "copy", "put", "sync"} & {*command.argv}]
     if not verifies and not re.search(r"\$\{?\?|\btrap\b", script.text):
         yield from next(([m] for command, name in steps if (m := _ignored_failure(script, command, name))), ())
-
-
-def _is_options(argument: str) -> bool:
-    """Whether an argument is a variable that may hold further options."""
-    return bool(re.match(r"(?i)\$[{(]?(?:@|\*|\w*(?:opt|arg|flag|param|extra))", argument))
 
 
 def may_be_on(script: Script, command: Command, letter: str, name: str) -> bool:
@@ -119,10 +110,8 @@ def _ignored_failure(script: Script, command: Command, program: str) -> Finding 
     else:
         return None
     # Other programs may fail in turn, because the dump is missing.
-    final = statements[-1] if statements else None
-    certain = final is None or (final.program in {*_HARMLESS, "exit"} and final.before != "&&")
-    outcome = "succeeds" if certain else "may succeed"
-    message = f"if {program} fails, the script continues and {outcome}: {cause}"
+    certain = not statements or (statements[-1].program in {*_HARMLESS, "exit"} and statements[-1].before != "&&")
+    message = f"if {program} fails, the script continues and {'succeeds' if certain else 'may succeed'}: {cause}"
     severity: Severity = "error" if certain and last.operator == ";" else "warning"
     return HIDDEN_FAILURE.failed("failure-ignored", script.at(command), message, remedy, severity)
 
@@ -141,16 +130,12 @@ def backup_jobs(container: Container) -> Iterator[Finding]:
             yield from _any_member(container, script, command, dump)
     job = value_at(pod.owner, "spec.jobTemplate.spec")
     if job and not job.get("activeDeadlineSeconds") and not pod.spec.get("activeDeadlineSeconds"):
-        blocks = value_at(pod.owner, "spec.concurrencyPolicy") == "Forbid"
-        if value_at(pod.owner, "spec.concurrencyPolicy") != "Replace" and not re.search(r"\btimeout ", script.text):
-            yield mistakes.ENDLESS.failed(
-                "no-deadline",
-                FieldPath(pod.owner, ("spec", "jobTemplate")),
-                "the backup has no deadline, so a run that hangs never fails, and "
-                + ("blocks all later runs" if blocks else "later runs pile up"),
-                "set spec.jobTemplate.spec.activeDeadlineSeconds to a few times the usual duration",
-                "note",
-            )
+        policy, at = value_at(pod.owner, "spec.concurrencyPolicy"), FieldPath(pod.owner, ("spec", "jobTemplate"))
+        if policy != "Replace" and not re.search(r"\btimeout ", script.text):
+            effect = "blocks all later runs" if policy == "Forbid" else "later runs pile up"
+            message = f"the backup has no deadline, so a run that hangs never fails, and {effect}"
+            remedy = "set spec.jobTemplate.spec.activeDeadlineSeconds to a few times the usual duration"
+            yield mistakes.ENDLESS.failed("no-deadline", at, message, remedy, "note")
 
 
 def _not_kept(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Finding]:
@@ -170,13 +155,9 @@ def _not_kept(container: Container, script: Script, command: Command, dump: Dump
     if container.handlers or (mount and (mount.is_persistent or any(other is not container for other in readers))):
         return
     storage = f"the temporary volume {mount.name}" if mount else "the container's file system"
-    yield mistakes.INCOMPLETE_BACKUP.failed(
-        "dump-not-kept",
-        script.at(command),
-        f"{command.program} writes to {storage}, and nothing copies the dump elsewhere: it is lost with the pod",
-        "write the dump to a PersistentVolumeClaim, or upload it",
-        "error",
-    )
+    message = f"{command.program} writes to {storage}, and nothing copies the dump elsewhere: it is lost with the pod"
+    remedy = "write the dump to a PersistentVolumeClaim, or upload it"
+    yield mistakes.INCOMPLETE_BACKUP.failed("dump-not-kept", script.at(command), message, remedy, "error")
 
 
 def _any_member(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Finding]:
@@ -187,13 +168,9 @@ def _any_member(container: Container, script: Script, command: Command, dump: Du
     service = scope.by_name("", "Service", namespace).get(name)
     if service is None or value_at(service, "spec.clusterIP") != "None":
         return
-    for pod in scope.pods:
-        if pod.namespace == namespace and pod.replicas > 1 and pod.is_selected_by(service):
-            yield mistakes.INCOMPLETE_BACKUP.failed(
-                "dump-from-any-member",
-                script.at(command),
-                f"{command.program} connects to the headless Service {name}, which resolves to any of the "
-                f"{pod.replicas} pods of {pod.name}, including a replica that has stopped replicating",
-                "connect to a Service that selects only the primary, or to one pod by its name",
-            )
-            return
+    members = (pod for pod in scope.pods if pod.namespace == namespace and pod.replicas > 1)
+    if pod := next((member for member in members if member.is_selected_by(service)), None):
+        message = f"{command.program} connects to the headless Service {name}, which resolves to any of the "
+        message += f"{pod.replicas} pods of {pod.name}, including a replica that has stopped replicating"
+        remedy = "connect to a Service that selects only the primary, or to one pod by its name"
+        yield mistakes.INCOMPLETE_BACKUP.failed("dump-from-any-member", script.at(command), message, remedy)

@@ -51,21 +51,13 @@ def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[Fin
     except ApiError as error:
         if error.status != 403:
             raise
-        yield Finding.inconclusive(
-            ObjectRef.for_name("CronJobs"), "the user may not list them; k8sha rbac prints a role that may"
-        )
+        reason = "the user may not list them; k8sha rbac prints a role that may"
+        yield Finding.inconclusive(ObjectRef.for_name("CronJobs"), reason)
     pods = Scope(lambda group, kind: objects.get((group, kind), [])).pods
     require(pods, "Deployment, StatefulSet, DaemonSet or CronJob")
     for pod in pods:
         errors = [mistake for mistake in mistakes_of(pod) if severity_of(mistake) == "error"]
-        yield Finding.that(
-            not errors,
-            pod.owner,
-            (
-                "; ".join(f"container {source_of(error).container}: {error.seen}" for error in errors)
-                or "no rule found an error"
-            ),
-            rule=RULE,
-            remedy="; ".join(dict.fromkeys(error.remedy for error in errors)),
-            code=",".join(sorted({error.code for error in errors})),
-        )
+        text = "; ".join(f"container {source_of(error).container}: {error.seen}" for error in errors)
+        remedy = "; ".join(dict.fromkeys(error.remedy for error in errors))
+        code = ",".join(sorted({error.code for error in errors}))
+        yield Finding.that(not errors, pod.owner, text or "no rule found an error", rule=RULE, remedy=remedy, code=code)

@@ -17,16 +17,14 @@ if TYPE_CHECKING:
 
 @lint_rule(REFUSED, images=ALL_IMAGES)
 def bidirectional_mounts(container: Container) -> Iterator[Finding]:
+    is_privileged = value_at(container.spec, "securityContext.privileged")
     for index, mount in enumerate(container.spec.get("volumeMounts") or []):
-        is_privileged = value_at(container.spec, "securityContext.privileged")
         if mount.get("mountPropagation") == "Bidirectional" and not is_privileged:
-            yield REFUSED.failed(
-                "bidirectional-not-privileged",
-                container.location / "volumeMounts" / index / "mountPropagation",
-                "only a privileged container may use mountPropagation: Bidirectional",
-                "set securityContext.privileged: true if the container must create mounts on the node; "
-                "otherwise use HostToContainer",
-            )
+            at = container.location / "volumeMounts" / index / "mountPropagation"
+            message = "only a privileged container may use mountPropagation: Bidirectional"
+            remedy = "set securityContext.privileged: true if the container must create mounts on the node"
+            remedy += "; otherwise use HostToContainer"
+            yield REFUSED.failed("bidirectional-not-privileged", at, message, remedy)
 
 
 @lint_rule(NOT_EXPANDED, images=ALL_IMAGES)
@@ -38,13 +36,9 @@ def missing_optional_keys(container: Container) -> Iterator[Finding]:
                 source = value_at(container.env.get(name), "valueFrom.configMapKeyRef") or {}
                 if not source.get("optional") or container.may_import(name):
                     continue
-                config_map = container.pod.scope.by_name("", "ConfigMap", container.pod.namespace).get(
-                    source.get("name", "")
-                )
+                config_maps = container.pod.scope.by_name("", "ConfigMap", container.pod.namespace)
+                config_map, at = config_maps.get(source.get("name", "")), container.location / field / index
                 if config_map and source["key"] not in (config_map.get("data") or {}):
-                    yield NOT_EXPANDED.failed(
-                        f"optional-key-missing:{name}",
-                        container.location / field / index,
-                        f"ConfigMap {source['name']} has no key {source['key']}, so $({name}) is passed as text",
-                        f"add the key {source['key']} to the ConfigMap, or remove the argument",
-                    )
+                    message = f"ConfigMap {source['name']} has no key {source['key']}, so $({name}) is passed as text"
+                    remedy = f"add the key {source['key']} to the ConfigMap, or remove the argument"
+                    yield NOT_EXPANDED.failed(f"optional-key-missing:{name}", at, message, remedy)

@@ -43,12 +43,9 @@ def escaped_variables(container: Container) -> Iterator[Finding]:
             for text in command.escaped:
                 if text in operands and (match := re.match(r"\$\{?([?\w]+)", text)):
                     effect = "the loop runs once, on" if is_loop else "the test fails on"
-                    yield NOT_EXPANDED.failed(
-                        f"escaped-variable:{match[1]}",
-                        script.at(command),
-                        f"a backslash keeps the shell from expanding ${match[1]}, so {effect} that text",
-                        "remove the backslash before each $ of the script",
-                    )
+                    message = f"a backslash keeps the shell from expanding ${match[1]}, so {effect} that text"
+                    remedy = "remove the backslash before each $ of the script"
+                    yield NOT_EXPANDED.failed(f"escaped-variable:{match[1]}", script.at(command), message, remedy)
 
 
 @lint_rule(BLIND_CHECK, images=ALL_IMAGES)
@@ -60,12 +57,9 @@ def lost_statuses(container: Container) -> Iterator[Finding]:
                 previous = next((c for c in reversed(script.commands[:index]) if c.arguments or c.assignments), None)
                 closing = script.commands[index - 1]
                 if previous and closing.blocks == command.blocks and _hides_failure(previous, closing):
-                    yield BLIND_CHECK.failed(
-                        "status-always-zero",
-                        script.at(command),
-                        f"$? is always 0 here, because the last command ends in || {previous.program}",
-                        "set a variable when a check fails, as in || failed=1, and test that variable",
-                    )
+                    message = f"$? is always 0 here, because the last command ends in || {previous.program}"
+                    remedy = "set a variable when a check fails, as in || failed=1, and test that variable"
+                    yield BLIND_CHECK.failed("status-always-zero", script.at(command), message, remedy)
 
 
 def _hides_failure(last: Command, closing: Command) -> bool:
@@ -80,13 +74,9 @@ def misleading_requests(container: Container) -> Iterator[Finding]:
         for command in script.runs("curl"):
             yield from _matches_any_body(script, command)
             if any(re.search(r"(?:alertmanager[^/]*|:9093)/api/v1/alerts$", argument) for argument in command.argv):
-                yield BLIND_CHECK.failed(
-                    "alertmanager-api-v1",
-                    script.at(command),
-                    "it sends alerts to /api/v1/alerts, which Alertmanager 0.27 and later answer with 410",
-                    "post to /api/v2/alerts, and add -f so that curl fails if the alert is refused",
-                    "warning",
-                )
+                message = "it sends alerts to /api/v1/alerts, which Alertmanager 0.27 and later answer with 410"
+                remedy = "post to /api/v2/alerts, and add -f so that curl fails if the alert is refused"
+                yield BLIND_CHECK.failed("alertmanager-api-v1", script.at(command), message, remedy, "warning")
 
 
 def _matches_any_body(script: Script, curl: Command) -> Iterator[Finding]:
@@ -95,12 +85,9 @@ def _matches_any_body(script: Script, curl: Command) -> Iterator[Finding]:
     fails = curl.has_flag("f", "--fail", "--fail-with-body")
     is_loose = grep.program == "grep" and [a for a in grep.argv[1:] if not _PLAIN_MATCH.fullmatch(a)] == ["ok"]
     if is_loose and not fails and len(curl.pipeline) == 2 and any(map(_API_HEALTH.search, curl.argv)):
-        yield BLIND_CHECK.failed(
-            "matches-unhealthy-response",
-            script.at(curl),
-            "grep finds ok in the response of an unhealthy API server too, which lists the checks that pass",
-            "use curl -f, which fails unless the status is a success, and remove the grep",
-        )
+        message = "grep finds ok in the response of an unhealthy API server too, which lists the checks that pass"
+        remedy = "use curl -f, which fails unless the status is a success, and remove the grep"
+        yield BLIND_CHECK.failed("matches-unhealthy-response", script.at(curl), message, remedy)
 
 
 @lint_rule(BLIND_CHECK, images=ALL_IMAGES)
@@ -112,9 +99,6 @@ def missing_contexts(container: Container) -> Iterator[Finding]:
         if script.is_open or re.search(r"(?i)kubeconfig|\.kube\b|config +set|get-credentials", script.text):
             continue
         if command := next((command for command in script.runs("kubectl") if command.option("--context")), None):
-            yield BLIND_CHECK.failed(
-                "no-kubeconfig",
-                script.at(command),
-                "kubectl is given --context, but the container has no kubeconfig",
-                "mount a Secret with a kubeconfig that has the contexts, and set KUBECONFIG to its path",
-            )
+            message = "kubectl is given --context, but the container has no kubeconfig"
+            remedy = "mount a Secret with a kubeconfig that has the contexts, and set KUBECONFIG to its path"
+            yield BLIND_CHECK.failed("no-kubeconfig", script.at(command), message, remedy)

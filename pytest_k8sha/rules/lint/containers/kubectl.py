@@ -76,14 +76,12 @@ def permissions(container: Container) -> Iterator[Finding]:
         if verb and resource and not allows(rules, verb, resource) and (verb, resource) not in reported:
             reported.add((verb, resource))
             polls = verb == "watch" and allows(rules, "list", resource)
-            yield mistakes.FORBIDDEN.failed(
-                f"missing-permission:{verb},{resource}",
-                script.at(command),
-                f"kubectl {subcommand} needs the verb {verb} on {resource}, which the roles of its service account "
-                "do not have" + ("; it logs errors, and notices a change only when it retries" if polls else ""),
-                f"add {verb} to the verbs of the rule for {resource}",
-                "note" if polls else None,
-            )
+            code, at = f"missing-permission:{verb},{resource}", script.at(command)
+            lack = f"the verb {verb} on {resource}, which the roles of its service account do not have"
+            effect = "; it logs errors, and notices a change only when it retries" if polls else ""
+            message = f"kubectl {subcommand} needs {lack}{effect}"
+            remedy = f"add {verb} to the verbs of the rule for {resource}"
+            yield mistakes.FORBIDDEN.failed(code, at, message, remedy, "note" if polls else None)
 
 
 @lint_rule(CLEANUP, images=ALL_IMAGES)
@@ -98,13 +96,10 @@ def snapshot_cleanup(container: Container) -> Iterator[Finding]:
             filters = {step.program for step in pipeline[1:-1]} - {"head", "tail", "sort", "tac", "cut"}
             is_selective = command.option("-l", "--selector", "--field-selector") or "?(" in " ".join(command.argv)
             if prunes and not (filters or is_selective or any(names)):
-                yield CLEANUP.failed(
-                    "prunes-all-snapshots",
-                    script.at(command),
-                    "the cleanup lists all VolumeSnapshots of the namespace, so it also deletes those of other volumes "
-                    "and those taken by hand",
-                    "give the snapshots of this job a label, and select it with -l",
-                )
+                message = "the cleanup lists all VolumeSnapshots of the namespace, so it also deletes those of other "
+                message += "volumes and those taken by hand"
+                remedy = "give the snapshots of this job a label, and select it with -l"
+                yield CLEANUP.failed("prunes-all-snapshots", script.at(command), message, remedy)
             if prunes or subcommand == "delete":
                 yield from _retained(container, script, command)
 
@@ -114,9 +109,6 @@ def _retained(container: Container, script: Script, command: Command) -> Iterato
     for snapshot_class in container.pod.scope.objects("snapshot.storage.k8s.io", "VolumeSnapshotClass"):
         name, retains = snapshot_class["metadata"]["name"], snapshot_class.get("deletionPolicy") == "Retain"
         if name in names and retains and "volumesnapshotcontent" not in script.text.lower():
-            yield CLEANUP.failed(
-                "snapshots-retained",
-                script.at(command),
-                f"the cleanup frees no storage, because VolumeSnapshotClass {name} has deletionPolicy: Retain",
-                "use a class with deletionPolicy: Delete, or expire the snapshots in the storage system",
-            )
+            message = f"the cleanup frees no storage, because VolumeSnapshotClass {name} has deletionPolicy: Retain"
+            remedy = "use a class with deletionPolicy: Delete, or expire the snapshots in the storage system"
+            yield CLEANUP.failed("snapshots-retained", script.at(command), message, remedy)

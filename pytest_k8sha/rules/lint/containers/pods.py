@@ -212,10 +212,12 @@ def script_of(
     options, is_inline = shell.shell_options(arguments) if program in SHELLS else ([], False)
     index = len(options) + (program in SHELLS)
     operand = arguments[index] if index < len(arguments) else ""
-    if is_inline and not any(file.path == operand.strip().removeprefix("exec ") for file in files):
+    path = operand.strip().removeprefix("exec ")
+    file = next((file for file in files if file.path == path), None)
+    if is_inline and file is None:
         location, commands = locations[len(argv) - len(arguments) + index], shell.parse(operand, environment)
         return Script(role, location, commands or (), program, options, _COMMENT.sub("", operand))
-    if file := next((file for file in files if file.path == operand.strip().removeprefix("exec ")), None):
+    if file:
         shebang = re.match(r"#! ?(?:\S*/env (?:-S )?)?(?:\S*/)?(\w+)(.*)", file.text)
         if (is_inline or program not in SHELLS) and shebang:
             program, options = shebang[1], shebang[2].split()
@@ -360,9 +362,8 @@ class Container:
         constants = tuple(self.constants.items())
         script = script_of(argv, locations, role, self.files, constants)
         if script.shell and not script.is_file and role in {"command", *PROBES} and REFERENCE.search(script.text):
-            script = script_of(
-                [REFERENCE.sub(as_variable, argument) for argument in argv], locations, role, (), constants
-            )
+            expanded = [REFERENCE.sub(as_variable, argument) for argument in argv]
+            script = script_of(expanded, locations, role, (), constants)
         return replace(script, constants=self.constants)
 
     @cached_property

@@ -55,9 +55,8 @@ _PROVIDED = re.compile(
     r"|AWS_\w+|AZURE_\w+|GOOGLE_\w+|OTEL_\w+|(?i:(?:https?|no)_proxy)"  # common admission webhooks
 )
 _SECRET = re.compile(r"(?:PASSWORD|PASSWD|PASS|_PWD|SECRET|SECRET_(?:ACCESS_)?KEY|TOKEN)$")
-_FOR_EQUAL_OPERANDS = {
-    op: op in {"=", "==", "-eq", "-ge", "-le"} for op in ["=", "==", "-eq", "-ge", "-le", "!=", "-ne", "-gt", "-lt"]
-}
+_FOR_EQUAL_OPERANDS = dict.fromkeys(["=", "==", "-eq", "-ge", "-le"], True)
+_FOR_EQUAL_OPERANDS |= dict.fromkeys(["!=", "-ne", "-gt", "-lt"], False)
 _WITH_SCRIPTS = {*TEMPLATES, ("", "ConfigMap")}
 _ASSIGNED = re.compile(r"^[ \t]*(?:export |local |for (?=\w+ in ))?(\w+)(?:=| in )(?!.*\$\{\1\b)", re.MULTILINE)
 _SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
@@ -90,29 +89,24 @@ def missing_programs(container: Container) -> Iterator[Finding]:
     if any(script.is_open or _INSTALLS.search(script.text) or _runs_file(script) for script in setup):
         return
     for script in container.scripts:
+        uses: dict[str, tuple[FieldPath, bool]] = {}
         if script.shell in absent and not script.is_file:
-            uses = {script.shell: (script.location, True)}
+            uses[script.shell] = script.location, True
         else:
-            uses = {}
             for command in script.commands:
                 if command.program in absent and command.program not in uses and not _is_optional(script, command):
                     certain = all(keyword in {"{", "$(", "do"} for keyword, _ in command.blocks)
                     uses[command.program] = script.at(command), certain and command.keyword != "elif"
-        for program, (location, certain) in uses.items():
+        for program, (at, certain) in uses.items():
+            message = f"its {script.role} runs {program}, which the image {container.image} does not contain"
             remedy = f"run this step in a container whose image has {program}, or build an image that has it"
-            yield MISSING_PROGRAM.failed(
-                f"missing-program:{program}",
-                location,
-                f"its {script.role} runs {program}, which the image {container.image} does not contain",
-                f"use {absent[program]}" if absent[program] else remedy,
-                None if certain else "warning",
-            )
+            code, remedy = f"missing-program:{program}", f"use {absent[program]}" if absent[program] else remedy
+            yield MISSING_PROGRAM.failed(code, at, message, remedy, None if certain else "warning")
 
 
 def _runs_file(script: Script) -> bool:
     """Whether a script runs another that the linter does not have."""
-    shells = {command.shell for command in script.commands}
-    programs = (c.program for c in script.commands if "entrypoint" not in c.program and c not in shells)
+    programs = (program for program in script.programs_without_shells if "entrypoint" not in program)
     return any(program.endswith(".sh") or program in SHELLS for program in programs)
 
 
@@ -122,12 +116,9 @@ def _is_optional(script: Script, command: Command) -> bool:
     while last.operator == ";" and last.end and last.next in {None, last.end}:  # its result is that of its group
         last = last.end
     has_fallback = last.operator == "||" and last.next is not None and last.next.program not in {"exit", "echo", ""}
-    return (
-        not _SYSTEM_PATH.fullmatch(command.argv[0])
-        or command.before == "||"
-        or has_fallback
-        or _defines_or_tests(script.text, command.program)
-    )
+    has_alternative = command.before == "||" or has_fallback
+    is_own_program = not _SYSTEM_PATH.fullmatch(command.argv[0])
+    return is_own_program or has_alternative or _defines_or_tests(script.text, command.program)
 
 
 @lru_cache(maxsize=64)  # a script can run one program many times
@@ -144,24 +135,19 @@ def references(container: Container) -> Iterator[Finding]:
         for name in dict.fromkeys(REFERENCE.findall(variable.get("value", ""))):
             is_later = name in container.env and name not in earlier and name != variable["name"]
             if is_later and not container.may_import(name) and not _PROVIDED.fullmatch(name):
-                yield mistakes.NOT_EXPANDED.failed(
-                    f"defined-later:{name}",
-                    container.location / "env" / index / "value",
-                    f"{variable['name']} refers to $({name}), which is defined after it and so is not expanded",
-                    f"move {name} above {variable['name']} in env",
-                )
+                at = container.location / "env" / index / "value"
+                remedy = f"move {name} above {variable['name']} in env"
+                message = f"{variable['name']} refers to $({name}), which is defined after it and so is not expanded"
+                yield mistakes.NOT_EXPANDED.failed(f"defined-later:{name}", at, message, remedy)
         earlier.add(variable["name"])
     for script in container.scripts:
         if script.role in PROBES:
             for name in dict.fromkeys(REFERENCE.findall(" ".join(container.handlers[script.role,]))):
                 if "valueFrom" in container.env.get(name, ()):
-                    yield mistakes.NOT_EXPANDED.failed(
-                        f"empty-in-probe:{name}",
-                        container.location / script.role,
-                        f"its {script.role} refers to $({name}), which the kubelet replaces with an empty string "
-                        "because the variable has valueFrom",
-                        f'run the command with sh -c, and write "${name}"',
-                    )
+                    at, remedy = container.location / script.role, f'run the command with sh -c, and write "${name}"'
+                    effect = "the kubelet replaces with an empty string because the variable has valueFrom"
+                    message = f"its {script.role} refers to $({name}), which {effect}"
+                    yield mistakes.NOT_EXPANDED.failed(f"empty-in-probe:{name}", at, message, remedy)
         if not script.shell:
             yield from _without_shell(container, script)
 
@@ -175,12 +161,9 @@ def _without_shell(container: Container, script: Script) -> Iterator[Finding]:
     if script.role == "command" and "command" not in container.spec and image_of(container) is None:
         return
     name = names[0]
-    yield mistakes.NOT_EXPANDED.failed(
-        f"no-shell:{name}",
-        script.location,
-        f"its {script.role} runs {command.program} without a shell, so ${name} is passed as text and not expanded",
-        f"write $({name})" if script.role == "command" else f'run the command with sh -c, and write "${name}"',
-    )
+    message = f"its {script.role} runs {command.program} without a shell, so ${name} is passed as text and not expanded"
+    remedy = f"write $({name})" if script.role == "command" else f'run the command with sh -c, and write "${name}"'
+    yield mistakes.NOT_EXPANDED.failed(f"no-shell:{name}", script.location, message, remedy)
 
 
 @lint_rule(UNDEFINED, images=ALL_IMAGES)
@@ -201,22 +184,16 @@ def undefined_variables(container: Container) -> Iterator[Finding]:
                 if name in skipped or container.may_define(name) or _PROVIDED.fullmatch(name):
                     continue
                 skipped.add(name)
-                donors = [c.name for c in container.pod.containers if "secretKeyRef" in _source(c, name)]
+                sources = ((c.name, c.env.get(name, {}).get("valueFrom") or {}) for c in container.pod.containers)
+                donors = [donor for donor, source in sources if "secretKeyRef" in source]
                 if image is None and not donors:
                     continue
                 if (image and re.fullmatch(image.variables, name)) or _is_service_link(container, name):
                     continue
-                yield UNDEFINED.failed(
-                    f"undefined-variable:{name}",
-                    script.at(command),
-                    f"its {script.role} uses ${name}, which "
-                    + (f"only container {donors[0]} defines" if donors else "nothing defines"),
-                    f"add {name} to the env of this container",
-                )
-
-
-def _source(container: Container, name: str) -> dict[str, object]:
-    return container.env.get(name, {}).get("valueFrom") or {}
+                definer = f"only container {donors[0]}" if donors else "nothing"
+                message = f"its {script.role} uses ${name}, which {definer} defines"
+                remedy = f"add {name} to the env of this container"
+                yield UNDEFINED.failed(f"undefined-variable:{name}", script.at(command), message, remedy)
 
 
 def _set_or_tested(script: Script) -> set[str]:
@@ -258,12 +235,9 @@ def logged_secrets(container: Container) -> Iterator[Finding]:
                 tracing[command.shell] = state and is_certain
             names = [name for name in command.variables if _SECRET.search(name)] if tracing.get(command.shell) else []
             if names := [name for name in names if container.constants.get(name) != ""]:
-                yield LOGGED_SECRET.failed(
-                    f"traced-secret:{names[0]}",
-                    script.at(command),
-                    f"the shell option -x writes the value of {names[0]} to the container's log",
-                    "remove -x, or run set +x before this command",
-                )
+                message = f"the shell option -x writes the value of {names[0]} to the container's log"
+                remedy = "remove -x, or run set +x before this command"
+                yield LOGGED_SECRET.failed(f"traced-secret:{names[0]}", script.at(command), message, remedy)
                 break
 
 
@@ -284,18 +258,11 @@ def endless_loops(container: Container) -> Iterator[Finding]:
             operands = [re.sub(r"[\s\"'(){}]", "", re.sub("`(.*?)`", r"$\1", a)) for a in command.condition]
             is_negated = command.is_negated != (operands[:1] == ["!"])
             left, operator, right = operands[-3:] if len(operands) == 3 + (operands[:1] == ["!"]) else ("", "", "")
-            if (
-                left != right
-                or "$" not in left
-                or operator not in _FOR_EQUAL_OPERANDS
-                or command.before in {"&&", "||"}
-            ):
+            is_constant = left == right and "$" in left and operator in _FOR_EQUAL_OPERANDS
+            if not is_constant or command.before in {"&&", "||"}:
                 continue
             if _repeats(command) is (_FOR_EQUAL_OPERANDS[operator] != is_negated):
-                yield mistakes.ENDLESS.failed(
-                    "compares-with-itself",
-                    script.at(command),
-                    "a loop compares an expression with itself, so it ends only if the value changes between the two "
-                    "evaluations",
-                    "save the old value in a variable before the operation starts, and compare with that variable",
-                )
+                effect = "it ends only if the value changes between the two evaluations"
+                message = f"a loop compares an expression with itself, so {effect}"
+                remedy = "save the old value in a variable before the operation starts, and compare with that variable"
+                yield mistakes.ENDLESS.failed("compares-with-itself", script.at(command), message, remedy)

@@ -48,13 +48,11 @@ def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Findi
         return
     names = [name for name in container.env if re.fullmatch(server.entrypoint_variables, name)]
     if names := [name for name in names if f"$({name})" not in container.text]:
-        yield mistakes.IGNORED.failed(
-            "entrypoint-bypassed",
-            container.location / "command",
-            f"command replaces the image's entrypoint, and only the entrypoint reads {', '.join(names)}",
-            "move the command line from command to args" + server.entrypoint_note,
-            "warning" if any(re.search(rf"\$\{{?{name}", container.text) for name in names) else None,  # for a probe
-        )
+        at, remedy = container.location / "command", "move the command line from command to args"
+        remedy += server.entrypoint_note
+        message = f"command replaces the image's entrypoint, and only the entrypoint reads {', '.join(names)}"
+        is_used = any(re.search(rf"\$\{{?{name}", container.text) for name in names)  # for a probe
+        yield mistakes.IGNORED.failed("entrypoint-bypassed", at, message, remedy, "warning" if is_used else None)
 
 
 def _unread_files(container: Container, server: Server) -> Iterator[Finding]:
@@ -62,18 +60,14 @@ def _unread_files(container: Container, server: Server) -> Iterator[Finding]:
         return
     directories = [*server.config_paths, INIT_SCRIPTS, *filter(None, [server.data_directory(container)])]
     for file in container.files:
-        remedy = next(
-            (text for name, text in server.config_files.items() if re.fullmatch(name, basename(file.path))), ""
-        )
+        file_name = basename(file.path)
+        remedy = next((text for name, text in server.config_files.items() if re.fullmatch(name, file_name)), "")
         if not remedy or any(is_within(file.path, path) for path in directories) or _is_mentioned(container, file):
             continue
-        yield mistakes.IGNORED.failed(
-            f"file-not-read:{basename(file.path)}",
-            file.mount.location,
-            f"{file.path} is mounted, but the server does not read that path, and no argument names it",
-            remedy.format(path=file.path),
-            "warning" if container.unseen_mounts or container.may_import("") else None,
-        )
+        code, remedy = f"file-not-read:{file_name}", remedy.format(path=file.path)
+        message = f"{file.path} is mounted, but the server does not read that path, and no argument names it"
+        is_uncertain = container.unseen_mounts or container.may_import("")
+        yield mistakes.IGNORED.failed(code, file.mount.location, message, remedy, "warning" if is_uncertain else None)
 
 
 def _is_mentioned(container: Container, file: File) -> bool:
@@ -100,13 +94,9 @@ def _data_off_volume(container: Container, server: Server) -> Iterator[Finding]:
     else:
         return
     target = volume if volume and is_within(directory, volume) else directory
-    yield mistakes.DATA_DIRECTORY.failed(
-        "data-not-on-claim",
-        (mount or claims[0]).location,
-        f"{message}, so the data is not on the claim",
-        f"dump any existing data first, then mount the claim at {target}",
-        "warning" if mount else None,
-    )
+    at, message = (mount or claims[0]).location, f"{message}, so the data is not on the claim"
+    remedy = f"dump any existing data first, then mount the claim at {target}"
+    yield mistakes.DATA_DIRECTORY.failed("data-not-on-claim", at, message, remedy, "warning" if mount else None)
 
 
 def _separate_servers(container: Container, server: Server) -> Iterator[Finding]:
@@ -120,41 +110,29 @@ def _separate_servers(container: Container, server: Server) -> Iterator[Finding]
     for file in container.files:  # naming a file is no sign if its text is known
         text = re.sub(rf"(?:(?:--config|-f)[ =])?{re.escape(file.path)}", "", text)
     if not re.search(server.replication, text, re.IGNORECASE):
-        yield mistakes.REPLICATION.failed(
-            "no-replication",
-            FieldPath(pod.owner, ("spec", "replicas")),
-            f"nothing configures replication, so its {pod.replicas} pods are separate servers that do not share writes",
-            "configure replication or use an operator; for a single server, set spec.replicas: 1",
-        )
+        effect = f"its {pod.replicas} pods are separate servers that do not share writes"
+        at, message = FieldPath(pod.owner, ("spec", "replicas")), f"nothing configures replication, so {effect}"
+        remedy = "configure replication or use an operator; for a single server, set spec.replicas: 1"
+        yield mistakes.REPLICATION.failed("no-replication", at, message, remedy)
 
 
 @lint_rule(mistakes.MEMBERS, images=ALL_IMAGES)
 def member_names(container: Container) -> Iterator[Finding]:
     """A pod of a StatefulSet has a DNS name only under the Service that ``serviceName`` names."""
     pod = container.pod
-    stateful_sets = pod.scope.by_name("apps", "StatefulSet", pod.namespace)
-    if not stateful_sets:
+    if not (stateful_sets := pod.scope.by_name("apps", "StatefulSet", pod.namespace)):
         return
     services = pod.scope.by_name("", "Service", pod.namespace)
-    texts = [
-        (container.location / "env" / i / "value", v.get("value", ""))
-        for i, v in enumerate(container.spec.get("env") or [])
-    ]
-    texts += [
-        (container.location / key / i, text)
-        for key in ("command", "args")
-        for i, text in enumerate(container.spec.get(key) or [])
-    ]
+    at, spec = container.location, container.spec
+    texts = [(at / "env" / i / "value", variable.get("value", "")) for i, variable in enumerate(spec.get("env") or [])]
+    texts += [(at / key / i, text) for key in ("command", "args") for i, text in enumerate(spec.get(key) or [])]
     for location, text in texts:
         for match in _MEMBER.finditer(text):
             name, ordinal, service = match.groups()
             governing = value_at(stateful_sets.get(name), "spec.serviceName")
             is_own_service = f"{name}-{ordinal}" in services or service == pod.namespace
             if governing and service != governing and service in services and not is_own_service:
-                yield mistakes.MEMBERS.failed(
-                    f"member-name:{name}",
-                    location.at_line(text.count("\n", 0, match.start())),
-                    f"{match[0]} does not resolve, because StatefulSet {name} has serviceName: {governing}",
-                    f"write {name}-{ordinal}.{governing}",
-                )
+                code, line = f"member-name:{name}", location.at_line(text.count("\n", 0, match.start()))
+                message = f"{match[0]} does not resolve, because StatefulSet {name} has serviceName: {governing}"
+                yield mistakes.MEMBERS.failed(code, line, message, f"write {name}-{ordinal}.{governing}")
                 return

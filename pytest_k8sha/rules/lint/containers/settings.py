@@ -41,9 +41,7 @@ def setting(container: Container, *names: str, variable: str = "", files: Iterab
     """Returns the setting that takes effect: a flag overrides a file, and a file overrides ``variable``. The files are
     ``files`` and those that the command line names. In ``names``, case and ``_`` against ``-`` do not matter."""
     settings = [Setting(variable, value, container.location / "env")] if (value := container.value(variable)) else []
-    named_files = (
-        file for file in container.files if any(file.path in argument for argument, _ in container.command_line)
-    )
+    named_files = (f for f in container.files if any(f.path in argument for argument, _ in container.command_line))
     for file in (*files, *named_files):
         lines = ((number, _LINE.match(line)) for number, line in enumerate(file.code.split("\n")))
         settings += [Setting(match[1], match[2].strip(), file.location.at_line(n)) for n, match in lines if match]

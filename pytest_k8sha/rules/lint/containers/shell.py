@@ -227,9 +227,8 @@ class _Reader:
             elif len(body) == 1 and not shell_syntax.has_list(body[0]):  # the brackets change nothing
                 self.statements(node.children, context)
             else:
-                self.compound(
-                    node, node.children, _group(context, self.last.operator if self.last else "", node), context
-                )
+                inner = _group(context, self.last.operator if self.last else "", node)
+                self.compound(node, node.children, inner, context)
         elif node.is_named:  # such as the subject of case
             self.token(node, [], context)
 
@@ -289,10 +288,8 @@ class _Reader:
         if not argv or argv[0].rpartition("/")[2] not in SHELLS or not (has_script or reads_input):
             return
         end, text = Command(), argv[len(options) + 1] if has_script else command.input
-        line = context.first_line + node.end_point[0] - text.count("\n")
-        inner = replace(
-            _group(context, command.before, node), end=end, shell=command, first_line=max(line, command.line)
-        )
+        line = max(context.first_line + node.end_point[0] - text.count("\n"), command.line)
+        inner = replace(_group(context, command.before, node), end=end, shell=command, first_line=line)
         try:
             reader = _Reader(text, self.environment, self.length)
             self.commands += reader.read(inner)
@@ -339,9 +336,8 @@ class _Reader:
         text = self.source(node)
         if node.type in {"command_substitution", "process_substitution"}:
             last, self.last = self.last, None
-            self.statements(
-                node.children, replace(_inside(context, "$(", node), keyword="", is_negated=False, end=None)
-            )
+            inner = replace(_inside(context, "$(", node), keyword="", is_negated=False, end=None)
+            self.statements(node.children, inner)
             self.last = last
             return text
         if node.type.endswith("expansion"):

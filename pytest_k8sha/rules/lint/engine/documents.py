@@ -39,9 +39,8 @@ def objects(root: Node) -> list[Node]:
     kind = root.text("kind") or ""
     items = root.get("items")
     if kind.endswith("List") and items is not None and isinstance(items.value, list):
-        return [
-            member for item in items.members for member in ([item] if item.text("kind") != "List" else objects(item))
-        ]
+        nested = (objects(item) if item.text("kind") == "List" else [item] for item in items.members)
+        return [member for members in nested for member in members]
     return [root]
 
 

@@ -106,7 +106,6 @@ def source_of(finding: core.Finding) -> FieldPath:
 
 
 def severity_of(finding: core.Finding) -> Severity:
-    """Returns the severity of a lint rule's finding."""
     return cast("Severity", finding.severity or cast("Rule", finding.rule).severity)
 
 
@@ -195,7 +194,6 @@ class LintFinding:
         return bool(self.edits)
 
     def as_dict(self) -> dict[str, Any]:
-        """Returns the finding for JSON output."""
         return {
             "path": self.path,
             "line": self.line,
@@ -251,10 +249,8 @@ class Report:
         (line, column), name = (0, 0), ""
         if node is not None:
             (line, column), name = node.key_place if key else node.place, node.field
-        shown = severity or rule.severity
-        self.findings.append(
-            LintFinding(self.path, line, column, rule, shown, name, message, remedy or rule.remedy, edits)
-        )
+        severity, remedy = severity or rule.severity, remedy or rule.remedy
+        self.findings.append(LintFinding(self.path, line, column, rule, severity, name, message, remedy, edits))
 
     def excuse(self, node: Node, name: str) -> None:
         """Suppresses the finding that ``name`` is missing from ``node``, because another rule covers it."""

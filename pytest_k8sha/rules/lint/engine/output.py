@@ -37,9 +37,8 @@ def text(result: LintResult, fixed: Sequence[LintFinding] = ()) -> Iterator[str]
     for finding in result.findings:
         yield line(str(finding))
         yield line(remedy_line(finding))
-    counts = ", ".join(
-        f"{result.count(s)} {s}{'' if result.count(s) == 1 else 's'}" for s in ("error", "warning", "note")
-    )
+    totals = ((severity, result.count(severity)) for severity in ("error", "warning", "note"))
+    counts = ", ".join(f"{count} {severity}{'' if count == 1 else 's'}" for severity, count in totals)
     files = f"{result.files} file{'' if result.files == 1 else 's'}"
     allowed = f", {len(result.allowed)} allowed by comments" if result.allowed else ""
     allowed += f", {len(result.accepted)} accepted by exceptions" if result.accepted else ""
@@ -47,7 +46,6 @@ def text(result: LintResult, fixed: Sequence[LintFinding] = ()) -> Iterator[str]
 
 
 def as_dict(result: LintResult, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:
-    """Returns the result for JSON output."""
     return {
         "tool": result.tool,
         "version": __version__,

@@ -38,12 +38,10 @@ class LintResult:
     accepted: list[LintFinding] = field(default_factory=list, kw_only=True)
 
     def count(self, severity: str) -> int:
-        """Returns the number of findings with this severity."""
         return sum(f.severity == severity for f in self.findings)
 
     @property
     def unreadable(self) -> bool:
-        """Whether any file could not be read."""
         return any(f.rule is UNREADABLE for f in self.findings)
 
     @property

@@ -21,7 +21,6 @@ def sarif_log(tool: str, rules: list[Json], invocation: Json, results: list[Json
 
 
 def sarif_rule(rule_id: str, *, title: str, description: str, help_text: str, level: str, properties: Json) -> Json:
-    """Returns the descriptor of a rule."""
     return {
         "id": rule_id,
         "shortDescription": {"text": title},

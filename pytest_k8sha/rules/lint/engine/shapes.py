@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
 _OPENAPI = {"string": "text", "integer": "int", "number": "number", "boolean": "bool"}
@@ -11,8 +11,7 @@ _OPENAPI = {"string": "text", "integer": "int", "number": "number", "boolean": "
 
 @dataclass(slots=True)
 class Shape:
-    """The schema of a field. ``type``: text, int, number, bool, bytes, quantity, any, int-or-text, list, map or
-    object."""
+    """A field's schema. ``type``: text, int, number, bool, bytes, quantity, any, int-or-text, list, map or object."""
 
     type: str
     fields: dict[str, Shape] = field(default_factory=dict)
@@ -45,50 +44,39 @@ class Bundle:
 
 def read_bundle(data: dict[str, Any], group: str) -> Bundle:
     """Builds a bundle from the compact schema notation, which has the keys ``kinds``, ``shapes`` and ``unchecked``."""
-    reader = _BundleReader(data)
-    return Bundle({kind: reader.named(kind) for kind in data["kinds"]}, frozenset(data["unchecked"]), group)
+    sources: dict[str, Any] = {**data["shapes"], **data["kinds"]}
+    shapes: dict[str, Shape] = {}
 
+    def by_name(name: str) -> Shape:
+        if name not in shapes:
+            shape = shapes[name] = Shape("object")  # registered first, because schemas can be recursive
+            built = build(sources[name])
+            shape.fields, shape.required = built.fields, built.required
+        return shapes[name]
 
-class _BundleReader:
-    def __init__(self, data: dict[str, Any]) -> None:
-        self.sources: dict[str, Any] = {**data["shapes"], **data["kinds"]}
-        self.shapes: dict[str, Shape] = {}
-
-    def named(self, name: str) -> Shape:
-        if name not in self.shapes:
-            # Register an empty shape first, because schemas can be recursive.
-            self.shapes[name] = Shape("object")
-            built = self.shape(self.sources[name])
-            self.shapes[name].fields = built.fields
-            self.shapes[name].required = built.required
-        return self.shapes[name]
-
-    def shape(self, source: Any) -> Shape:
+    def build(source: Any) -> Shape:
         if isinstance(source, list):
-            return Shape("list", items=self.shape(source[0]))
+            return Shape("list", items=build(source[0]))
         if isinstance(source, dict):
-            return Shape("map", items=self.shape(source["*"])) if "*" in source else self.object(source)
+            return Shape("map", items=build(source["*"])) if "*" in source else build_object(source)
         if source.startswith("$"):
-            return self.named(source[1:])
+            return by_name(source[1:])
         if source.startswith("one of "):
             return Shape("text", allowed=tuple(source.split()[2:]))
         kind, _, bounds = source.partition(" ")
         low, _, high = bounds.partition("..")
         return Shape(kind, low=int(low) if low else None, high=int(high) if high else None)
 
-    def object(self, source: dict[str, Any]) -> Shape:
+    def build_object(source: dict[str, Any]) -> Shape:
         fields: dict[str, Shape] = {}
-        required: set[str] = set()
-        for base in source.get("+", []):
-            inherited = self.named(base)
+        required = {name.rstrip("!") for name in source if name.endswith("!")}
+        for inherited in map(by_name, source.get("+", [])):
             fields |= inherited.fields
             required |= inherited.required
-        for name, below in source.items():
-            if name != "+":
-                fields[name.rstrip("!")] = self.shape(below)
-                if name.endswith("!"):
-                    required.add(name.rstrip("!"))
+        fields |= {name.rstrip("!"): build(below) for name, below in source.items() if name != "+"}
         return Shape("object", fields, frozenset(required))
+
+    return Bundle({kind: by_name(kind) for kind in data["kinds"]}, frozenset(data["unchecked"]), group)
 
 
 def from_openapi(schema: dict[str, Any]) -> Shape:
@@ -105,22 +93,16 @@ def from_openapi(schema: dict[str, Any]) -> Shape:
         return Shape("object", fields, frozenset(schema.get("required") or ()), open=is_open)
     if kind == "array":
         return Shape("list", items=from_openapi(schema.get("items") or {}))
-    shape = Shape(_OPENAPI.get(str(kind), "any"))
-    return replace(
-        shape,
-        type="bytes" if schema.get("format") == "byte" else shape.type,
+    pattern = str(schema.get("pattern") or "")
+    try:
+        re.compile(pattern)
+    except re.error:
+        pattern = ""  # what Python cannot compile is not checked
+    return Shape(
+        "bytes" if schema.get("format") == "byte" else _OPENAPI.get(str(kind), "any"),
         allowed=tuple(str(value) for value in schema.get("enum") or ()),
         low=schema.get("minimum"),
         high=schema.get("maximum"),
         above=bool(schema.get("exclusiveMinimum")),
-        pattern=_python_pattern(schema.get("pattern")),
+        pattern=pattern,
     )
-
-
-def _python_pattern(pattern: Any) -> str:
-    """Returns the pattern, or an empty string if Python cannot compile it. It is then not checked."""
-    try:
-        re.compile(str(pattern or ""))
-    except re.error:
-        return ""
-    return str(pattern or "")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import re
 from collections.abc import Collection
 from difflib import get_close_matches
@@ -92,6 +91,7 @@ _NAMES = {"text": "a string", "int": "an integer", "number": "a number", "bool":
 _NAMES |= {"list": "a list", "map": "a mapping", "object": "a mapping", "bytes": "a base64 string"}
 _NAMES |= {"int-or-text": "an integer or a string"}
 
+_TYPES = {"bool": (bool,), "int": (int,)}
 _is_quantity = lru_cache(maxsize=1024)(quantity.is_quantity)
 
 
@@ -121,7 +121,6 @@ def describe_type(node: Node) -> str:
 
 
 def short(text: str) -> str:
-    """Truncates a string to 80 characters."""
     return text if len(text) <= 80 else f"{text[:77]}..."
 
 
@@ -168,9 +167,8 @@ def _object(report: Report, node: Node, shape: Shape) -> None:
         elif id(below) not in report.explained:
             report.add(EMPTY, below, "it has no value, so it has no effect", key=True)
     for name in sorted(shape.required) if shape.required else ():
-        below_or_none = node.value.get(name)
-        absent = below_or_none is None or below_or_none.value is None
-        if absent and (id(node), name) not in report.excused:
+        child = node.value.get(name)
+        if (child is None or child.value is None) and (id(node), name) not in report.excused:
             choices = shape.fields[name].allowed if name in shape.fields else ()
             allowed = f": one of {', '.join(choices)}" if choices else ""
             report.add(MISSING, node, f"{name!r} is missing", key=True, remedy=f"write {name}{allowed}")
@@ -180,9 +178,8 @@ def _unknown(report: Report, node: Node, name: str, shape: Shape, siblings: Coll
     near = nearest(name, [field for field in shape.fields if field not in siblings])
     parent = node.field.rpartition(".")[0] or "the object"
     hint = f"; the nearest field is {near!r}" if near else ""
-    remedy = (
-        f"write {near!r}" if near else f"remove it; fields of {parent}: {', '.join(sorted(shape.fields)) or 'none'}"
-    )
+    remedy = f"remove it; fields of {parent}: {', '.join(sorted(shape.fields)) or 'none'}"
+    remedy = f"write {near!r}" if near else remedy
     report.add(UNKNOWN, node, f"not a field of {report.api}{hint}", key=True, remedy=remedy)
 
 
@@ -208,37 +205,28 @@ def _scalar(report: Report, node: Node, shape: Shape) -> None:
             report.add(QUOTE, node, f"expected a string, got {describe_value(node)}", edits=edits, remedy=remedy)
         else:
             report.add(TYPE, node, f"expected a string, got {describe_value(node)}")
-        return
-    if kind == "quantity":
+    elif kind == "quantity":
         if not (is_number or isinstance(value, str)) or not _is_quantity(value):
             report.add(TYPE, node, f"expected a quantity such as 500m or 1Gi, got {describe_value(node)}")
-        return
-    if kind == "int-or-text":
+    elif kind == "int-or-text":
         if not isinstance(value, str | int) or is_bool:
             report.add(TYPE, node, f"expected {_NAMES[kind]}, got {describe_value(node)}")
-        return
-    right = is_bool if kind == "bool" else is_number
-    if kind == "int" and isinstance(value, float):
-        right = False
-    if right:
+    elif type(value) in _TYPES.get(kind, (int, float)):
         _range(report, node, shape)
-    elif isinstance(value, str) and _is_quoted(value, kind):
-        report.add(
-            UNQUOTE,
-            node,
-            f"expected {_NAMES[kind]}, got {describe_value(node)}",
-            edits=replaced(node, value),
-            remedy=UNQUOTE.remedy if shown(node) == MASK else f"write {value}",
-        )
     else:
-        report.add(TYPE, node, f"expected {_NAMES[kind]}, got {describe_value(node)}")
+        message = f"expected {_NAMES[kind]}, got {describe_value(node)}"
+        if isinstance(value, str) and _is_quoted(value, kind):
+            remedy = UNQUOTE.remedy if shown(node) == MASK else f"write {value}"
+            report.add(UNQUOTE, node, message, edits=replaced(node, value), remedy=remedy)
+        else:
+            report.add(TYPE, node, message)
 
 
 def _text(report: Report, node: Node, value: str, shape: Shape) -> None:
     if shape.type == "bytes":
         try:
             base64.b64decode(value, validate=True)
-        except (binascii.Error, ValueError):
+        except ValueError:
             report.add(TYPE, node, "expected a base64 string, got another string")
     elif shape.allowed and value not in shape.allowed:
         matches = [a for a in shape.allowed if a.lower() == value.lower()]
@@ -266,6 +254,5 @@ def _is_quoted(value: str, kind: str) -> bool:
 
 
 def _as_list(node: Node) -> tuple[Edit, ...]:
-    """Turns ``x`` into ``[x]`` for a single word. Several words may be several items, and a bracket would end the
-    list."""
+    """Turns a single word ``x`` into ``[x]``. Several words may be several items, and a bracket would end the list."""
     return wrapped(node) if isinstance(node.value, str) and not re.search(r"[\s,;\[\]{}]", node.value) else ()

@@ -31,9 +31,7 @@ def replaced(node: Node, text: str) -> Edits:
 
 def renamed(node: Node, name: str) -> Edits:
     """Renames the key of a value."""
-    if node.key is None or node.key[0] != node.key[2]:
-        return ()
-    return (Edit(node.key[:2], node.key[2:], name),)
+    return (Edit(node.key[:2], node.key[2:], name),) if node.key and node.key[0] == node.key[2] else ()
 
 
 def wrapped(node: Node) -> Edits:
@@ -59,10 +57,7 @@ def removed(report: Report, parent: Node, node: Node) -> Edits:
 
 def is_alone(report: Report, node: Node) -> bool:
     """Whether the lines of a field contain only that field and comments."""
-    if node.key is None:
-        return False
-    before = report.lines[node.key[0]][: node.key[1]]
-    if before.strip():
+    if node.key is None or report.lines[node.key[0]][: node.key[1]].strip():
         return False
     if node.flow or not isinstance(node.value, dict | list):
         line, column = node.end
@@ -84,12 +79,8 @@ def comments_of(report: Report, node: Node, first: int, last: int) -> list[str]:
             ends[below.key[2]] = max(ends.get(below.key[2], 0), below.key[3] + 1)
     for below in scalars:
         ends[below.end[0]] = max(ends.get(below.end[0], 0), below.end[1])
-    comments = []
-    for line in range(first, last + 1):
-        rest = report.lines[line][ends.get(line, 0) :].strip()
-        if rest.startswith("#"):
-            comments.append(rest)
-    return comments
+    rests = (report.lines[line][ends.get(line, 0) :].strip() for line in range(first, last + 1))
+    return [rest for rest in rests if rest.startswith("#")]
 
 
 def apply(text: str, edits: list[Edit]) -> str:
@@ -111,10 +102,8 @@ def apply(text: str, edits: list[Edit]) -> str:
 
 
 def fixed(text: str, findings: list[LintFinding], newline: str, is_safe: Callable[[str], bool]) -> str | None:
-    """Returns the text with the edits of the findings, which must not overlap. ``newline`` is its line break.
-
-    Returns None if nothing changes, if JSON would not remain JSON, or if ``is_safe`` rejects the new text.
-    """
+    """Returns the text with the edits of the findings, which must not overlap. ``newline`` is its line break. None if
+    nothing changes, if JSON would not remain JSON, or if ``is_safe`` rejects the new text."""
     edits = [replace(edit, text=re.sub(r"\r?\n", newline, edit.text)) for finding in findings for edit in finding.edits]
     new = apply(text, edits)
     if new == text or (is_json(text) and not is_json(new)):
@@ -124,10 +113,6 @@ def fixed(text: str, findings: list[LintFinding], newline: str, is_safe: Callabl
 
 def apart(findings: list[LintFinding]) -> list[LintFinding]:
     """Returns findings whose edits do not overlap, preferring the smaller edits."""
-
-    def size(finding: LintFinding) -> int:
-        return max(edit.end[0] - edit.start[0] for edit in finding.edits)
-
     accepted: list[Edit] = []  # in the order of the text
     chosen = []
 
@@ -135,7 +120,7 @@ def apart(findings: list[LintFinding]) -> list[LintFinding]:
         after = bisect_right(accepted, edit.end, key=lambda other: other.start)
         return after > 0 and edit.start <= accepted[after - 1].end
 
-    for finding in sorted(findings, key=size):
+    for finding in sorted(findings, key=lambda finding: max(edit.end[0] - edit.start[0] for edit in finding.edits)):
         if not any(map(overlaps, finding.edits)):
             for edit in finding.edits:
                 insort(accepted, edit, key=lambda other: (other.start, other.end))

@@ -110,13 +110,10 @@ def evaluate(
         problems = list(resolver.problems(link))
         for problem in problems:
             result.add(link.reference, link.field.at, problem, str(link.field.value))
+        is_elsewhere = (link.kind, link.name) in counts
         if problems or resolver.targets(link):
             result.checked.append(link.source.data)
-        elif (
-            link.is_custom
-            and resolver.of_kind[link.kind]
-            and not (link.is_built_in or (link.kind, link.name) in counts)
-        ):
+        elif link.is_custom and resolver.of_kind[link.kind] and not (is_elsewhere or link.is_built_in):
             result.unresolved.append(link)
 
 

@@ -43,9 +43,8 @@ def find(root: Field, path: str) -> Iterator[Field]:
 @cache
 def _with_first_keys(path: str) -> list[tuple[list[str], list[str]]]:
     """Returns the keys before the first list of each alternative, with all of its steps."""
-    return [
-        ([key.strip("'") for key in takewhile(lambda s: s[0] != "[", steps)], steps) for steps in alternatives(path)
-    ]
+    keys = ([key.strip("'") for key in takewhile(lambda s: s[0] != "[", steps)] for steps in alternatives(path))
+    return list(zip(keys, alternatives(path), strict=True))
 
 
 def _matches(root: _Match, path: str) -> Iterator[_Match]:

@@ -55,14 +55,11 @@ def definition(crd: Object, scope: Scope) -> Iterator[Finding]:
     for index, version in enumerate(versions):
         has_status = value_at(version, "schema.openAPIV3Schema.properties.status.properties")
         if has_status and value_at(version, "subresources.status") is None and f"{group}/{version['name']}" in used:
-            yield DEFINITION.failed(
-                "no-status-subresource",
-                at / "versions" / index / "schema" / "openAPIV3Schema" / "properties" / "status",
-                "status is not a subresource: a user who may edit the spec may also write the status, and a "
-                "controller that updates /status gets 404",
-                "add subresources: {status: {}} to the version, and have the controller write /status",
-                "warning",
-            )
+            field = at / "versions" / index / "schema" / "openAPIV3Schema" / "properties" / "status"
+            message = "status is not a subresource: a user who may edit the spec may also write the status, and a "
+            message += "controller that updates /status gets 404"
+            remedy = "add subresources: {status: {}} to the version, and have the controller write /status"
+            yield DEFINITION.failed("no-status-subresource", field, message, remedy, "warning")
 
 
 @lint_rule(SCHEMA, DEFINITION, files="a custom resource whose definition is in the manifests")
@@ -77,9 +74,8 @@ def custom_resources(applied: ManifestSet) -> Iterator[tuple[Manifest, list[Lint
         except (AttributeError, LookupError, TypeError):  # the schema of a definition is not validated
             continue
         (path,) = (manifest.path for manifest in applied.of_kind(KIND) if manifest.data is crd)
-        first = next(
-            (manifest for manifest in instances if manifest.path == path != STDIN and not manifest.source), None
-        )
+        in_same_file = (manifest for manifest in instances if manifest.path == path != STDIN and not manifest.source)
+        first = next(in_same_file, None)
         for manifest in instances if served else ():
             yield manifest, [*_violations(manifest, shapes), *([_same_file(manifest)] if manifest is first else [])]
 

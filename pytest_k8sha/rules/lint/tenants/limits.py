@@ -54,13 +54,8 @@ _STANDARD = {
     *("services", "services.loadbalancers", "services.nodeports"),
 }
 _HUGE_PAGES = ("hugepages-", "requests.hugepages-")
-_IN_SCOPE = {
-    **dict.fromkeys(
-        ("Terminating", "NotTerminating", "NotBestEffort", "PriorityClass", "CrossNamespacePodAffinity"), _OF_PODS
-    ),
-    "BestEffort": {"pods"},
-    "VolumeAttributesClass": _OF_CLAIMS,
-}
+_POD_SCOPES = ("Terminating", "NotTerminating", "NotBestEffort", "PriorityClass", "CrossNamespacePodAffinity")
+_IN_SCOPE = {**dict.fromkeys(_POD_SCOPES, _OF_PODS), "BestEffort": {"pods"}, "VolumeAttributesClass": _OF_CLAIMS}
 """The standard resources that a quota with each scope may limit."""
 
 _ASCENDING = ("min", "defaultRequest", "default", "max")
@@ -78,13 +73,11 @@ def quota_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
         yield NOT_ENFORCED.failed(f"unknown-resource:{name}", at / "hard" / name, message, remedy)
     for scope in dict.fromkeys(scope.name for scope in scopes_of(spec) if scope.name in _IN_SCOPE):
         if outside := [name for name in standard if name not in _IN_SCOPE[scope]]:
-            yield NOT_ENFORCED.failed(
-                f"resource-outside-scope:{scope}",
-                at / ("scopes" if scope in (spec.get("scopes") or ()) else "scopeSelector"),
-                f"the API server rejects the whole quota, because the scope {scope} does not apply to "
-                f"{', '.join(outside)}",
-                "move these resources to a ResourceQuota without scopes",
-            )
+            field = "scopes" if scope in (spec.get("scopes") or ()) else "scopeSelector"
+            cause = f"the scope {scope} does not apply to {', '.join(outside)}"
+            message = f"the API server rejects the whole quota, because {cause}"
+            remedy = "move these resources to a ResourceQuota without scopes"
+            yield NOT_ENFORCED.failed(f"resource-outside-scope:{scope}", at / field, message, remedy)
 
 
 @lint_rule(NOT_ENFORCED, kinds=[("", "ResourceQuota")])
@@ -113,13 +106,10 @@ def limit_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
         for name, ratio in fields["maxLimitRequestRatio"].items():
             limit, request = (fields["default"] or fields["max"]).get(name), fields["defaultRequest"].get(name)
             if item.get("type") == "Container" and limit and request and limit / request > ratio:
-                yield NOT_ENFORCED.failed(
-                    f"defaults-exceed-ratio:{name}",
-                    location / "maxLimitRequestRatio" / name,
-                    f"the default limit of {name} is {float(limit / request):g} times the default request, so each "
-                    "container that gets both defaults is rejected",
-                    "raise defaultRequest or the ratio, or lower default",
-                )
+                code, field = f"defaults-exceed-ratio:{name}", location / "maxLimitRequestRatio" / name
+                message = f"the default limit of {name} is {float(limit / request):g} times the default request, so "
+                message += "each container that gets both defaults is rejected"
+                yield NOT_ENFORCED.failed(code, field, message, "raise defaultRequest or the ratio, or lower default")
 
 
 @lint_rule(NOT_ENFORCED, kinds=[("", "LimitRange")])

@@ -52,7 +52,8 @@ def policy_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Findi
             is_dns = {port.get("port") for port in rule.get("ports") or []} == {DNS_PORT}
             for number, peer in enumerate(peers):
                 yield from _name_label(peer, location / number, scope)
-                if _is_every_pod(peer) and not is_dns and _is_empty(spec.get("podSelector") or {}):
+                is_every_pod = "namespaceSelector" in peer and all(map(_is_empty, peer.values()))
+                if is_every_pod and not is_dns and _is_empty(spec.get("podSelector") or {}):
                     yield _all_namespaces(direction, location / number)
             if direction == "egress" and at.obj["metadata"].get("namespace") != "kube-system":
                 yield from _dns_peers(peers, location)
@@ -116,10 +117,6 @@ def _is_empty(selector: Object) -> bool:
     return not (selector.get("matchLabels") or selector.get("matchExpressions"))
 
 
-def _is_every_pod(peer: Object) -> bool:
-    return "namespaceSelector" in peer and all(_is_empty(selector) for selector in peer.values())
-
-
 def _all_namespaces(direction: str, at: FieldPath) -> Finding:
     message = "an empty namespaceSelector selects the pods of all namespaces, including those of other tenants"
     remedy = f"select the namespaces by {NAME_LABEL}"
@@ -135,13 +132,11 @@ def _name_label(peer: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     namespaces = scope.by_name("", "Namespace")
     if not name or any(labels_of(namespace).get("name") == name for namespace in namespaces.values()):
         return
-    yield PEERS.failed(
-        f"namespace-name-label:{name}",
-        at / "namespaceSelector" / "matchLabels" / "name",
-        f"neither Kubernetes nor these manifests set the label name={name}, and without it the peer selects nothing",
-        f"select {NAME_LABEL}: {name}, which every namespace has",
-        None if name in namespaces or name.startswith("kube-") else "note",
-    )
+    code, field = f"namespace-name-label:{name}", at / "namespaceSelector" / "matchLabels" / "name"
+    cause = f"neither Kubernetes nor these manifests set the label name={name}"
+    message = f"{cause}, and without it the peer selects nothing"
+    remedy = f"select {NAME_LABEL}: {name}, which every namespace has"
+    yield PEERS.failed(code, field, message, remedy, None if name in namespaces or name.startswith("kube-") else "note")
 
 
 def _dns_peers(peers: list[Object], at: FieldPath) -> Iterator[Finding]:
@@ -157,17 +152,12 @@ def _dns_peers(peers: list[Object], at: FieldPath) -> Iterator[Finding]:
 def _dns_protocols(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     """Another policy of the namespace may allow the other protocol."""
     namespace = at.obj["metadata"].get("namespace", "")
-    specs = [
-        policy.get("spec") or {} for policy in scope.by_name("networking.k8s.io", "NetworkPolicy", namespace).values()
-    ]
-    protocols = {
-        port.get("protocol", "TCP")
-        for policy in (spec, *specs)
-        for rule in policy.get("egress") or []
-        for port in rule.get("ports") or []
-        if port.get("port") == DNS_PORT
-    }
-    if len(protocols) != 1 or any(not rule for policy in (spec, *specs) for rule in policy.get("egress") or []):
+    policies = scope.by_name("networking.k8s.io", "NetworkPolicy", namespace).values()
+    specs = [spec, *(policy.get("spec") or {} for policy in policies)]
+    rules = [rule for each in specs for rule in each.get("egress") or []]
+    ports = (port for rule in rules for port in rule.get("ports") or [])
+    protocols = {port.get("protocol", "TCP") for port in ports if port.get("port") == DNS_PORT}
+    if len(protocols) != 1 or not all(rules):
         return
     missing, effect = ("TCP", "large answers fail") if "UDP" in protocols else ("UDP", "ordinary lookups fail")
     for index, rule in enumerate(spec.get("egress") or []):

@@ -59,13 +59,8 @@ _DANGEROUS = {
 """The permissions that the tenancy suite forbids, by cause code, with their consequence."""
 
 _READS_SECRETS = _pairs(_READ, "", "secrets")
-_RUNS_PODS = [
-    Pair("create", "", "pods"),
-    *_pairs(("create",), "apps", "deployments", "statefulsets", "daemonsets", "replicasets"),
-    *_pairs(("create",), "batch", "jobs", "cronjobs"),
-]
-
-
+_RUNS_PODS = _pairs(("create",), "apps", "deployments", "statefulsets", "daemonsets", "replicasets")
+_RUNS_PODS += [Pair("create", "", "pods"), *_pairs(("create",), "batch", "jobs", "cronjobs")]
 _GROUP_OF = {plural_of(kind).lower(): version.rpartition("/")[0] for kind, version in SERVED.items()}
 _SINGULAR = {kind.lower(): plural_of(kind).lower() for kind in SERVED if kind != "Endpoints"}
 
@@ -100,10 +95,8 @@ def role_binding(binding: Object, scope: Scope) -> Iterator[Finding]:
         if not _allowed(rule, _READS_SECRETS) or writes_secrets:
             continue
         if is_read_only and "*" in rule["resources"]:
-            message = (
-                "the wildcard of this read-only role includes secrets (TEN-ACC-005), and pods/exec, for which get "
-                "is enough before Kubernetes 1.35"
-            )
+            message = "the wildcard of this read-only role includes secrets (TEN-ACC-005), and pods/exec, for which "
+            message += "get is enough before Kubernetes 1.35"
             remedy = "list the resources by name, or bind the ClusterRole view"
             yield WIDE_ROLE.failed("viewer-reads-secrets", at, message, remedy)
         else:
@@ -117,8 +110,7 @@ def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[
     """A pod may run as any service account of its namespace. Reports an account that shares a binding with users, and
     so has the permissions of a person, if that binding allows writes that this one does not."""
     rules, namespace = role.get("rules") or [], binding["metadata"]["namespace"]
-    index = next((number for number, rule in enumerate(rules) if _allowed(rule, _RUNS_PODS)), None)
-    if index is None:
+    if (index := next((number for number, rule in enumerate(rules) if _allowed(rule, _RUNS_PODS)), None)) is None:
         return
     users = {(s["kind"], s["name"]) for s in binding["subjects"] if s["kind"] != "ServiceAccount"}
     sensitive = [*_pairs(_WRITE, "", "secrets"), *_pairs(_WRITE, RBAC, "rolebindings"), Pair("delete", "", "pods")]
@@ -129,15 +121,11 @@ def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[
         gained = [pair for rule in _role_of(other, scope).get("rules") or [] for pair in _allowed(rule, sensitive)]
         gained = [pair for pair in gained if not any(_allowed(rule, [pair]) for rule in rules)]
         if accounts and other_users and gained and not users <= other_users:
-            account = accounts[0]["name"]
-            yield WIDE_ROLE.failed(
-                f"runs-as-stronger-account:{account}",
-                FieldPath(role, ("rules", index, "verbs")),
-                f"its users may run a pod as ServiceAccount {account}, and so get {other['roleRef']['name']}, which "
-                f"may {gained[0].verb} {gained[0].what} (TEN-ESC-004)",
-                f"move {account} to a namespace where they cannot create pods, and name it there in RoleBinding "
-                f"{name_of(other)}",
-            )
+            account, at = accounts[0]["name"], FieldPath(role, ("rules", index, "verbs"))
+            message = f"its users may run a pod as ServiceAccount {account}, and so get {other['roleRef']['name']}, "
+            message += f"which may {gained[0].verb} {gained[0].what} (TEN-ESC-004)"
+            remedy = f"move {account} to a namespace where they cannot create pods, and name it there in RoleBinding "
+            yield WIDE_ROLE.failed(f"runs-as-stronger-account:{account}", at, message, remedy + name_of(other))
 
 
 @lint_rule(EMPTY_RULE, kinds=[("rbac.authorization.k8s.io", "Role"), ("rbac.authorization.k8s.io", "ClusterRole")])
@@ -157,9 +145,7 @@ def role_rules(role: Object, _: Scope) -> Iterator[Finding]:
             intended = [Pair(verb, _GROUP_OF[plural], plural) for verb in rule["verbs"]]
             if all(any(access.Rule.of(other).matches(pair) for other in rules) for pair in intended):
                 continue
-            yield EMPTY_RULE.failed(
-                f"no-such-resource:{name}",
-                FieldPath(role, ("rules", index, "resources", number)),
-                f"none of the rule's API groups has the resource {name}",
-                f'if the permission is needed, name {plural} in a rule for the API group "{_GROUP_OF[plural]}"',
-            )
+            at = FieldPath(role, ("rules", index, "resources", number))
+            message = f"none of the rule's API groups has the resource {name}"
+            remedy = f'if the permission is needed, name {plural} in a rule for the API group "{_GROUP_OF[plural]}"'
+            yield EMPTY_RULE.failed(f"no-such-resource:{name}", at, message, remedy)
