@@ -129,8 +129,7 @@ def to_serve(pod: Object, namespace: Mapping[str, Any], service: Object) -> Iter
     """As `to_start`, with the requests that roll out a new version of the pod and add it to a Service."""
     yield from to_start(pod, namespace)
     if controller(pod).get("kind") == "ReplicaSet":
-        labels = labels_of(pod)
-        yield Request("CREATE", "apps", "replicasets", namespace, labels, _controller("deployment-controller"))
+        yield Request("CREATE", "apps", "replicasets", namespace, labels_of(pod), _controller("deployment-controller"))
     labels = {**labels_of(service), "kubernetes.io/service-name": service["metadata"]["name"]}
     user = _controller("endpointslice-controller")
     yield Request("UPDATE", "discovery.k8s.io", "endpointslices", namespace, labels, user)

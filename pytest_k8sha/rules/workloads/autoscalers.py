@@ -6,7 +6,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, scale_to_zero, shared_claims
@@ -66,13 +68,8 @@ def check_autoscalers(cluster: Cluster, inventory: Inventory, judge: Judge) -> N
 
 
 def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[Finding]:
-    """Each HorizontalPodAutoscaler has a target, keeps two or more replicas, can add more, and can measure the load.
-
-    ``real`` is false for simulated pods, which have no metrics.
-    """
-    by_target: dict[tuple[str, ...], list[str]] = {}
-    for scaler in inventory.autoscalers:
-        by_target.setdefault(_target(scaler), []).append(scaler["metadata"]["name"])
+    """Evaluates each HorizontalPodAutoscaler. ``real`` is false for simulated pods, which have no metrics."""
+    by_target = grouped((_target(scaler), scaler["metadata"]["name"]) for scaler in inventory.autoscalers)
     for scaler in inventory.autoscalers:
         problems = [*_range_problems(inventory, scaler), *_target_problems(inventory, scaler)]
         if len(competing := by_target[_target(scaler)]) > 1 and all(_target(scaler)):
@@ -86,17 +83,20 @@ def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[Finding]:
             reason = f"{idle[0].observation}; it may still be waiting for its first metrics"
             yield Finding.inconclusive(scaler, reason)
             continue
-        problems += [*(idle[:1] if idle else ()), *_source_problems(inventory, scaler)]
+        problems += idle[:1] if idle else ()
+        if (source := scale_to_zero.source_of(scaler)) and (obj := source.read(inventory.indexes)):
+            problems += source.generator.problems(obj)
         if not problems and (reason := scale_to_zero.unread_minimum(inventory.indexes, scaler)):
             yield Finding.inconclusive(scaler, reason)
             continue
         if not problems and _is_worker(inventory, scaler):
             yield Finding.skipped(scaler, f"its target is {SINGLE_WORKER}")
             continue
+        least, most = value_at(scaler, "spec.minReplicas") or 1, value_at(scaler, "spec.maxReplicas")
         yield Finding.that(
             not problems,
             scaler,
-            "; ".join(problem.observation for problem in problems) or _range(scaler),
+            "; ".join(problem.observation for problem in problems) or f"{least} to {most} replicas",
             rule="an autoscaler has a target, a minimum of 2, a maximum above it, and requests to measure against",
             remedy="; ".join(remedies.for_autoscaler(scaler, problem.remedy) for problem in problems),
             related=[workload] if (workload := _workload(inventory, scaler)) else [],
@@ -124,25 +124,16 @@ IDLE = {
 
 
 def _idle(scaler: Object, *, real: bool) -> tuple[AutoscalerProblem, str] | None:
-    """Returns the condition that stops an autoscaler, and its time. None if the autoscaler works or its target is
-    scaled to 0."""
+    """Returns the condition that stops an autoscaler, and its time. None if it works or its target is scaled to 0."""
     required = IDLE.keys() if real else IDLE.keys() - {"ScalingActive"}
     for condition in (scaler.get("status") or {}).get("conditions") or []:
-        if (
-            condition["type"] in required
-            and condition["status"] == "False"
-            and condition.get("reason") != "ScalingDisabled"
-        ):
+        is_false = condition["type"] in required and condition["status"] == "False"
+        if is_false and condition.get("reason") != "ScalingDisabled":
             effect, remedy = IDLE[condition["type"]]
             observation = f"{effect}: {condition.get('reason')}: {redact_text(condition.get('message'))}"
             code = "not-able-to-scale" if condition["type"] == "AbleToScale" else "scaling-inactive"
             return AutoscalerProblem(code, observation, remedy, "spec"), condition["lastTransitionTime"]
     return None
-
-
-def _range(scaler: Object) -> str:
-    spec = scaler["spec"]
-    return f"{spec.get('minReplicas') or 1} to {spec.get('maxReplicas')} replicas"
 
 
 def _workload(inventory: Inventory, scaler: Object) -> Workload | None:
@@ -168,15 +159,8 @@ def _range_problems(inventory: Inventory, scaler: Object) -> Iterator[Autoscaler
         yield AutoscalerProblem("min-replicas-too-low", observation, remedy, "spec.minReplicas")
     if most <= least and not (to_zero or unknown):
         observation = f"minReplicas {least}, maxReplicas {most}: it cannot scale up"
-        remedy = "set spec.maxReplicas above spec.minReplicas"
-        yield AutoscalerProblem(
-            "no-scaling-range", observation, "delete the autoscaler" if choices else remedy, "spec.maxReplicas"
-        )
-
-
-def _source_problems(inventory: Inventory, scaler: Object) -> Iterator[AutoscalerProblem]:
-    if (source := scale_to_zero.source_of(scaler)) and (obj := source.read(inventory.indexes)):
-        yield from source.generator.problems(obj)
+        remedy = "delete the autoscaler" if choices else "set spec.maxReplicas above spec.minReplicas"
+        yield AutoscalerProblem("no-scaling-range", observation, remedy, "spec.maxReplicas")
 
 
 def _target_problems(inventory: Inventory, scaler: Object) -> Iterator[AutoscalerProblem]:
@@ -188,17 +172,14 @@ def _target_problems(inventory: Inventory, scaler: Object) -> Iterator[Autoscale
             remedy = f"name {user.kind} {user.name} ({api_version}) in spec.scaleTargetRef"
             yield AutoscalerProblem("target-is-workload-ref", observation, remedy, "spec.scaleTargetRef")
         elif kind in {"Deployment", "StatefulSet"}:
-            observation, remedy = (
-                f"its target {kind} {target} does not exist",
-                "name an existing workload in spec.scaleTargetRef",
-            )
+            observation = f"its target {kind} {target} does not exist"
+            remedy = "name an existing workload in spec.scaleTargetRef"
             yield AutoscalerProblem("missing-target", observation, remedy, "spec.scaleTargetRef.name")
         return
     if not workload.replicas and not scale_to_zero.intended(inventory.indexes, workload):
         observation = f"{workload} is scaled to 0, and an autoscaler does not act on a target at 0"
-        remedy = (
-            f"scale {workload} to 1 or more and remove its replica count from its manifest; or delete the autoscaler"
-        )
+        remedy = f"scale {workload} to 1 or more and remove its replica count from its manifest"
+        remedy += "; or delete the autoscaler"
         yield AutoscalerProblem("target-scaled-to-zero", observation, remedy, "spec.scaleTargetRef")
     running = {container.get("name") for container in _containers(inventory, workload)}
     for name, container in sorted(_measured(scaler.get("spec") or {})):
@@ -212,9 +193,8 @@ def _target_problems(inventory: Inventory, scaler: Object) -> Iterator[Autoscale
             remedy = f"set spec.template.spec.containers[].resources.requests.{name} of {workload}"
             if {c.get("name") for c in long_running(workload.pod)}.isdisjoint(bare):
                 remedy = f"set the {name} request in the configuration of the webhook that injects {', '.join(bare)}"
-            yield AutoscalerProblem(
-                "missing-request", observation, remedies.for_workload(workload, remedy), "spec.metrics"
-            )
+            remedy = remedies.for_workload(workload, remedy)
+            yield AutoscalerProblem("missing-request", observation, remedy, "spec.metrics")
 
 
 def _containers(inventory: Inventory, workload: Workload) -> list[Object]:
@@ -225,15 +205,11 @@ def _containers(inventory: Inventory, workload: Workload) -> list[Object]:
 def _measured(spec: Mapping[str, Any]) -> set[tuple[str, str]]:
     """Returns the resources whose utilization is measured, each with its container; empty for the entire pod. Without
     metrics the API server defaults to 80% CPU."""
-    metrics = spec.get("metrics")
-    if not metrics:
+    if not spec.get("metrics"):
         return {("cpu", "")}
-    resources = set()
-    for metric in metrics:
-        source = metric.get("resource") or metric.get("containerResource") or {}
-        if (source.get("target") or {}).get("type") == "Utilization":
-            resources.add((source.get("name", ""), source.get("container", "")))
-    return resources
+    sources = (metric.get("resource") or metric.get("containerResource") or {} for metric in spec["metrics"])
+    utilized = (source for source in sources if (source.get("target") or {}).get("type") == "Utilization")
+    return {(source.get("name", ""), source.get("container", "")) for source in utilized}
 
 
 def _without_request(inventory: Inventory, workload: Workload, name: str, only: str) -> list[str]:

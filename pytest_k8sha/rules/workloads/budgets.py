@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.objects import is_terminated, name_of, owner_of, value_at
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
@@ -25,7 +25,6 @@ from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, require, subject
-from pytest_k8sha.rules.workloads.objects import is_terminated, owner_of, value_at
 from pytest_k8sha.rules.workloads.updates import rollout
 
 if TYPE_CHECKING:
@@ -42,9 +41,8 @@ _LISTED = 5
 
 def _coverage_in(manifests: Manifests) -> Iterator[Finding]:
     for finding in coverage(manifests.inventory):
-        if finding.is_failed and not manifests.complete:
-            finding = finding.as_inconclusive("its budget may be in a manifest that cannot be read")
-        yield finding
+        is_unknown = finding.is_failed and not manifests.complete
+        yield finding.as_inconclusive("its budget may be in a manifest that cannot be read") if is_unknown else finding
 
 
 @check(
@@ -81,8 +79,7 @@ def coverage(inventory: Inventory) -> Iterator[Finding]:
             some = f", for {covered} of its {len(pods)} pods" if covered < len(pods) else ""
             yield Finding.passed(workload, f"PodDisruptionBudget {_names(budgets)}{some}", related=budgets)
         elif inventory.wanted(workload) < 2:
-            reason = "one replica: a budget could only block every drain (see AVL-WRK-001)"
-            yield Finding.skipped(workload, reason)
+            yield Finding.skipped(workload, "one replica: a budget could only block every drain (see AVL-WRK-001)")
         else:
             yield _uncovered(inventory, workload)
     yield from unmanaged_pods.left_out(inventory)
@@ -92,27 +89,19 @@ def _names(budgets: list[Object], describe: Callable[[Object], str] = name_of) -
     return ", ".join(map(describe, budgets[:_LISTED])) + (", …" if budgets[_LISTED:] else "")
 
 
-def _with_selector(budget: Object) -> str:
-    return f"{name_of(budget)} (selects {text(budget.get('spec', {}).get('selector'))})"
-
-
 def _overlap(workload: Workload, budgets: list[Object]) -> Finding:
     names, generated = _names(budgets), [budget for budget in budgets if owner_of(budget)]
     keep = f"; keep {_names(generated)}, which an operator would create again" if len(generated) == 1 else ""
-    return Finding.failed(
-        workload,
-        f"{len(budgets)} PodDisruptionBudgets match its pods: {names}; evictions fail with HTTP 500",
-        rule=_ONE_BUDGET,
-        remedy=f"delete all but one of {names}, or make their spec.selector disjoint{keep}",
-        related=budgets,
-        code="overlapping-budgets",
-    )
+    text = f"{len(budgets)} PodDisruptionBudgets match its pods: {names}; evictions fail with HTTP 500"
+    remedy = f"delete all but one of {names}, or make their spec.selector disjoint{keep}"
+    return Finding.failed(workload, text, rule=_ONE_BUDGET, remedy=remedy, related=budgets, code="overlapping-budgets")
 
 
 def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
     cause = observation = "no PodDisruptionBudget matches its pods"
     if unrelated := inventory.indexes.budgets[workload.namespace]:
-        observation += f"; the budgets of the namespace select other pods: {_names(unrelated, _with_selector)}"
+        names = _names(unrelated, lambda b: f"{name_of(b)} (selects {text(b.get('spec', {}).get('selector'))})")
+        observation += f"; the budgets of the namespace select other pods: {names}"
     # The disruption controller cannot evaluate maxUnavailable for pods whose owner has no scale subresource.
     limit = f"minAvailable: {inventory.wanted(workload) - 1}" if workload.derived else "maxUnavailable: 1"
     selector = text({"matchLabels": workload.labels})
@@ -196,10 +185,8 @@ def _of_workloads(inventory: Inventory, budget: Object) -> Finding:
         reason = f"{result.seen}, unless the operator of {owner.get('kind')} {owner.get('name')} moves the pod first"
         return Finding.inconclusive(budget, reason, related=workloads)
     if selected < total:
-        remedy = (
-            f"it selects only {selected} of {total} replicas: move that role to another pod before each drain; or "
-            "change this budget (do not add a second one) to select all replicas, with spec.maxUnavailable: 1"
-        )
+        remedy = f"it selects only {selected} of {total} replicas: move that role to another pod before each drain; or "
+        remedy += "change this budget (do not add a second one) to select all replicas, with spec.maxUnavailable: 1"
         return replace(result, remedy=remedy)
     return result
 
@@ -254,12 +241,9 @@ def _sync_failed(budget: Object, owners: Sequence[Workload | ObjectRef], reason:
     remedy = "set spec.minAvailable to an integer: any other setting needs a controller with a scale subresource"
     if "job" in reason.lower():
         remedy = "exclude the pods of Jobs from spec.selector, or give them other labels"
-    return replace(
-        _satisfiable(budget, owners, 0, 0),
-        seen=f"{bound(budget)} allows no eviction of {names}, because the pods cannot be counted: {reason}",
-        remedy=remedies.for_object(budget, remedy),
-        code="sync-failed",
-    )
+    text = f"{bound(budget)} allows no eviction of {names}, because the pods cannot be counted: {reason}"
+    result = _satisfiable(budget, owners, 0, 0)
+    return replace(result, seen=text, remedy=remedies.for_object(budget, remedy), code="sync-failed")
 
 
 def _counted(budget: Object, owners: list[ObjectRef]) -> Finding:

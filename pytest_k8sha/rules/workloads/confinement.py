@@ -27,10 +27,8 @@ class Confinement:
 
 def confinement(topology: Topology, workload: Workload, key: str) -> Confinement | None:
     """The first cause that keeps all pods in one domain of `HOST` or `ZONE`."""
-    for find in (_by_node_name, _by_selector, _by_volumes, _by_shared_claim, _by_pod_affinity, _by_nodes):
-        if cause := find(topology, workload, key):
-            return cause
-    return None
+    finders = (_by_node_name, _by_selector, _by_volumes, _by_shared_claim, _by_pod_affinity, _by_nodes)
+    return next(filter(None, (find(topology, workload, key) for find in finders)), None)
 
 
 def exceeds_each_zone(topology: Topology, workload: Workload) -> bool:
@@ -71,13 +69,10 @@ def _by_volumes(topology: Topology, workload: Workload, key: str) -> Confinement
     ties, domain = topology.ties(workload, key), PLACES[key]
     if len({tie.domain for tie in ties.values()}) != 1 or len(ties) < len(topology.inventory.pods_of(workload)):
         return None
-    return Confinement(
-        "volume-affinity",
-        f"all its volumes are in one {domain}: {next(iter(ties.values()))}",
-        f"first give a replica a new volume in another {domain}, and fill it by replication or from a backup: "
-        f"{next(iter(ties.values()))}, so a spread constraint alone leaves pods Pending",
-        f"{POD}.volumes",
-    )
+    tie = next(iter(ties.values()))
+    remedy = f"first give a replica a new volume in another {domain}, and fill it by replication or from a backup: "
+    remedy += f"{tie}, so a spread constraint alone leaves pods Pending"
+    return Confinement("volume-affinity", f"all its volumes are in one {domain}: {tie}", remedy, f"{POD}.volumes")
 
 
 def _by_shared_claim(topology: Topology, workload: Workload, _: str) -> Confinement | None:
@@ -87,13 +82,10 @@ def _by_shared_claim(topology: Topology, workload: Workload, _: str) -> Confinem
         claims = topology.inventory.indexes.objects_by_name("", "PersistentVolumeClaim", workload.namespace) or {}
         modes = (claims.get(name, {}).get("spec") or {}).get("accessModes") or []
         if modes and all(mode.startswith("ReadWriteOnce") for mode in modes):
-            return Confinement(
-                "shared-claim",
-                f"all replicas mount the {modes[0]} claim {name}, which attaches to one node",
-                f"first give each replica its own claim (a StatefulSet with volumeClaimTemplates), or move the data to "
-                f"a ReadWriteMany claim: a pod on another node cannot mount the {modes[0]} claim {name}",
-                f"{POD}.volumes",
-            )
+            reason = f"all replicas mount the {modes[0]} claim {name}, which attaches to one node"
+            remedy = "first give each replica its own claim (a StatefulSet with volumeClaimTemplates), or move the "
+            remedy += f"data to a ReadWriteMany claim: a pod on another node cannot mount the {modes[0]} claim {name}"
+            return Confinement("shared-claim", reason, remedy, f"{POD}.volumes")
     return None
 
 

@@ -31,17 +31,13 @@ def ingress_backends(inventory: Inventory) -> Iterator[Finding]:
         for field, backend in _backends(ingress["spec"]):
             names.add(backend["name"])
             if problem := _backend_problem(services.get((namespace, backend["name"])), backend):
-                problems.setdefault(problem, field)
-                codes.add(_backend_code(backend, exists=(namespace, backend["name"]) in services))
-        yield Finding.that(
-            not problems,
-            ingress,
-            "; ".join(problems) or f"routes to {', '.join(sorted(names)) or 'no Service'}",
-            rule="an Ingress routes to Services and ports that exist",
-            remedy="name a Service of the Ingress's namespace in the backend, with one of its spec.ports",
-            field=next(iter(problems.values()), ""),
-            code=",".join(sorted(codes)),
-        )
+                problems.setdefault(problem[1], field)
+                codes.add(problem[0])
+        text = "; ".join(problems) or f"routes to {', '.join(sorted(names)) or 'no Service'}"
+        rule = "an Ingress routes to Services and ports that exist"
+        remedy = "name a Service of the Ingress's namespace in the backend, with one of its spec.ports"
+        field, code = next(iter(problems.values()), ""), ",".join(sorted(codes))
+        yield Finding.that(not problems, ingress, text, rule=rule, remedy=remedy, field=field, code=code)
 
 
 def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
@@ -55,30 +51,24 @@ def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
             yield f"{field}.service", backend["service"]
 
 
-def _backend_code(backend: Object, *, exists: bool) -> str:
-    if not exists:
-        return f"missing-backend:{backend['name']}"
-    return f"missing-backend-port:{backend['name']}:{backend['port'].get('name') or backend['port'].get('number')}"
-
-
-def _backend_problem(service: Object | None, backend: Object) -> str:
+def _backend_problem(service: Object | None, backend: Object) -> tuple[str, str] | None:
+    """The cause code and the message."""
     name, port = backend["name"], backend.get("port") or {}
     if port.get("name") == "use-annotation":  # an action of the AWS Load Balancer Controller, such as a redirect
-        return ""
+        return None
     if service is None:
-        return f"its backend Service {name} does not exist, so requests fail with HTTP 503"
+        return f"missing-backend:{name}", f"its backend Service {name} does not exist, so requests fail with HTTP 503"
     if service["spec"].get("type") == "ExternalName" and port.get("number"):
-        return ""  # the port is the external host's
+        return None  # the port is the external host's
     expected = port.get("name") or port.get("number")
     actual = [{p.get("name"), p.get("port")} for p in service["spec"].get("ports") or []]
     if expected is None or any(expected in names for names in actual):
-        return ""
-    return f"its backend Service {name} has no port {expected}"
+        return None
+    return f"missing-backend-port:{name}:{expected}", f"its backend Service {name} has no port {expected}"
 
 
 @remedies.for_any_kind
 def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
-    """No workload selects the pods of another one in its namespace."""
     overlaps: defaultdict[str, dict[str, Workload]] = defaultdict(dict)
     for workload in inventory.workloads:
         selected = inventory.indexes.template_labels(workload.namespace).select(workload.spec.get("selector"))

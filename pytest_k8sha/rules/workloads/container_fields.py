@@ -47,8 +47,7 @@ def handlers_of(probe: Mapping[str, Any], ports: Mapping[Any, Any] = MappingProx
     """Returns a probe's handlers with defaults applied. ``ports`` maps the container's port names to numbers."""
     handlers = []
     for name in _HANDLERS:
-        handler = probe.get(name)
-        if handler is not None:
+        if (handler := probe.get(name)) is not None:
             defaults = {"path": "/", "scheme": "HTTP"} if name == "httpGet" else {}
             port = {"port": ports.get(handler["port"], handler["port"])} if "port" in handler else {}
             handlers.append((name, {**defaults, **handler, **port}))

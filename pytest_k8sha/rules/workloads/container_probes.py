@@ -40,20 +40,14 @@ TIME_TO_START = 30
 
 def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder: Object) -> Finding:
     """The gateway of a mesh has no liveness probe by design: its agent exits when the proxy does."""
-    container = next(
-        (c for c in injected_containers(inventory, workload) if c["name"] == placeholder["name"]), placeholder
-    )
+    injected = injected_containers(inventory, workload)
+    container = next((c for c in injected if c["name"] == placeholder["name"]), placeholder)
     if is_placeholder(container):
         return skip_placeholder(workload, container)
-    ready = bool(container.get("readinessProbe"))
-    return Finding.that(
-        ready,
-        f"{workload} container {container.get('name')}",
-        "its pods get a readinessProbe by injection" if ready else "no readinessProbe",
-        remedy=injector_remedy(container, "enable the readinessProbe"),
-        code="missing-probe:readinessProbe",
-        about=workload,
-    )
+    name, ready = f"{workload} container {container.get('name')}", bool(container.get("readinessProbe"))
+    observation = "its pods get a readinessProbe by injection" if ready else "no readinessProbe"
+    remedy = injector_remedy(container, "enable the readinessProbe")
+    return Finding.that(ready, name, observation, remedy=remedy, code="missing-probe:readinessProbe", about=workload)
 
 
 @remedies.for_any_kind
@@ -131,23 +125,22 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
                 continue
             ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
             identical = handlers_of(ready, ports) == handlers_of(live, ports)
-            seconds = {"readiness": _failure_seconds(ready), "liveness": _failure_seconds(live)}
+            ready_seconds, live_seconds = _failure_seconds(ready), _failure_seconds(live)
+            if identical:
+                observation = f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
+                observation += f"liveness fails after {live_seconds} s, readiness after {ready_seconds} s"
+            else:
+                observation = f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
+            field = field_path(workload, container, "livenessProbe")
             yield Finding.that(
-                not identical or live.get("tcpSocket") is not None or seconds["liveness"] > seconds["readiness"],
+                not identical or live.get("tcpSocket") is not None or live_seconds > ready_seconds,
                 name,
-                (
-                    f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
-                    f"liveness fails after {seconds['liveness']} s, "
-                    f"readiness after {seconds['readiness']} s"
-                    if identical
-                    else f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
-                ),
+                observation,
                 rule="a pod that is not ready for a while is taken out of service, not killed",
-                remedy=f"let {field_path(workload, container, 'livenessProbe')} "
-                "check only the process itself, "
+                remedy=f"let {field} check only the process itself, "
                 "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's",
                 about=workload,
-                field=field_path(workload, container, "livenessProbe"),
+                field=field,
                 code=_IDENTICAL,
             )
     yield from unmanaged_pods.unjudged(inventory)

@@ -32,7 +32,7 @@ SLEEP = 10
 SLEEP_SINCE = 30
 """The minor version of Kubernetes in which the sleep action is enabled by default. An exec hook needs a binary that
 the image may not have."""
-
+_GRACE = "spec.template.spec.terminationGracePeriodSeconds"
 
 GRACEFUL_SHUTDOWNS: ExtensionPoint[GracefulShutdown] = ExtensionPoint("AddOn.graceful_shutdowns", GracefulShutdown)
 
@@ -60,10 +60,7 @@ def _delay_pattern() -> re.Pattern[str]:
 @remedies.for_any_kind
 def shutdown(inventory: Inventory) -> Iterator[Finding]:
     """A container that serves requests waits in preStop until load balancers have removed it, and then has time to
-    finish.
-
-    Applies only to workloads that a Service selects, since no other workload receives requests.
-    """
+    finish. Only a workload that a Service selects receives requests."""
     for workload in inventory.workloads:
         if not inventory.fronts_of(workload):
             yield Finding.skipped(workload, "no Service selects it, or only one for its metrics")
@@ -127,29 +124,17 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
         reason = f"preStop is {describe_handler(hook)}, whose duration is unknown: add a sleep to it"
         return Finding.inconclusive(name, reason)
     if not seconds:
+        field = field_path(workload, container, "lifecycle.preStop")
         cause = "preStop lasts 0 s" if hook else "no preStop"
-        return Finding.failed(
-            name,
-            f"{cause}: it stops while load balancers still send requests to it",
-            rule=rule,
-            remedy=f"set {field_path(workload, container, 'lifecycle.preStop.sleep.seconds')}: 10 "
-            "and spec.template.spec.terminationGracePeriodSeconds well above it "
-            "(before Kubernetes 1.30, an exec hook with sleep)",
-            field=field_path(workload, container, "lifecycle", "preStop"),
-            code="missing-prestop",
-        )
+        observation = f"{cause}: it stops while load balancers still send requests to it"
+        remedy = f"set {field}.sleep.seconds: 10 and {_GRACE} well above it"
+        remedy += " (before Kubernetes 1.30, an exec hook with sleep)"
+        return Finding.failed(name, observation, rule=rule, remedy=remedy, field=field, code="missing-prestop")
     delay = "preStop" if hook else "its shutdown delay"
     effect = "" if grace > seconds else ": it is killed before it can finish"
-    return Finding.that(
-        grace > seconds,
-        name,
-        f"{delay} lasts {seconds:g} s, terminationGracePeriodSeconds is {grace}{effect}",
-        rule=rule,
-        remedy=f"set spec.template.spec.terminationGracePeriodSeconds to {seconds:g} plus the time that the longest "
-        "request takes",
-        field="spec.template.spec.terminationGracePeriodSeconds",
-        code="grace-period-too-short",
-    )
+    text = f"{delay} lasts {seconds:g} s, terminationGracePeriodSeconds is {grace}{effect}"
+    code, remedy = "grace-period-too-short", f"set {_GRACE} to {seconds:g} plus the time that the longest request takes"
+    return Finding.that(grace > seconds, name, text, rule=rule, remedy=remedy, field=_GRACE, code=code)
 
 
 def _shutdown_delay(container: Object) -> float:

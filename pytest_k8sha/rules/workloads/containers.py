@@ -47,10 +47,8 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
                 yield skip_placeholder(workload, container)
                 continue
             # Admission may have set them in the pods, as vertical autoscaling does.
-            sources = [
-                spec.get("resources") or {}
-                for spec in (container, running.get(container.get("name"), {}), workload.pod)
-            ]
+            specs = (container, running.get(container.get("name"), {}), workload.pod)
+            sources = [spec.get("resources") or {} for spec in specs]
             absent = [
                 f"{part}.{name}"
                 for part, name in needed
@@ -111,19 +109,18 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
                 continue
             image = str(container.get("image") or "")
             tag = image_tag(image)
-            is_pinned = tag not in {"", "latest"}
+            is_pinned, field = tag not in {"", "latest"}, field_path(workload, container, "image")
+            remedy = f"name a version in {field}, ideally its digest (@sha256:…)"
+            if container in injected:
+                remedy = injector_remedy(container, "name a version of the image")
             finding = Finding.that(
                 is_pinned,
                 f"{workload} container {container.get('name')}",
                 image if is_pinned else f"{image} ({tag or 'no tag means latest'})",
                 rule="a pod that is replaced runs the same image as the one before: a fixed tag or a digest",
-                remedy=(
-                    injector_remedy(container, "name a version of the image")
-                    if container in injected
-                    else f"name a version in {field_path(workload, container, 'image')}, ideally its digest (@sha256:…)"
-                ),
+                remedy=remedy,
                 about=workload,
-                field=field_path(workload, container, "image"),
+                field=field,
                 code="unpinned-image",
             )
             is_unknown = may_have_variables and "$" in image
@@ -151,6 +148,4 @@ def check_image_tags(inventory: Inventory, judge: Judge) -> None:
 def image_tag(image: str) -> str:
     """Returns the digest of an image reference, or else its tag, or else ``""``. A registry port is not a tag."""
     name, _, digest = image.partition("@")
-    if digest:
-        return digest
-    return name.rpartition("/")[2].partition(":")[2]
+    return digest or name.rpartition("/")[2].partition(":")[2]

@@ -14,13 +14,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 
-_CONTROLLER_LABELS = (
-    "statefulset.kubernetes.io/pod-name",
-    "apps.kubernetes.io/pod-index",
-    "controller-revision-hash",
-    "batch.kubernetes.io/job-name",
-    "job-name",
-)
+_CONTROLLER_LABELS = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index", "controller-revision-hash")
+_JOB_LABELS = ("batch.kubernetes.io/job-name", "job-name")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,7 +41,6 @@ WORKLOAD_KINDS: ExtensionPoint[WorkloadKind] = ExtensionPoint("WorkloadOperator.
 
 @cache
 def by_group_and_kind() -> Mapping[tuple[str, str], WorkloadKind]:
-    """Returns the registered kinds by API group and kind."""
     return {(custom.api_version.partition("/")[0], custom.kind): custom for custom in WORKLOAD_KINDS}
 
 
@@ -64,4 +58,4 @@ def revision_labels() -> Mapping[str, str]:
 @cache
 def controller_labels() -> frozenset[str]:
     """Returns the labels that workload controllers add to their pods."""
-    return frozenset([*_CONTROLLER_LABELS, *revision_labels().values()])
+    return frozenset([*_CONTROLLER_LABELS, *_JOB_LABELS, *revision_labels().values()])

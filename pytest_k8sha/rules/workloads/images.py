@@ -41,23 +41,18 @@ def waiting(inventory: Inventory) -> Iterator[Finding]:
     """The pods of each workload, of any kind, can pull their images. Skips workloads without a scheduled pod."""
     managed = [(workload, inventory.pods_of(workload)) for workload in inventory.workloads]
     for owner, all_pods in [*managed, *by_owner(inventory).items()]:
-        pods = [pod for pod in all_pods if pod["spec"].get("nodeName")]
-        if not pods:
+        if not (pods := [pod for pod in all_pods if pod["spec"].get("nodeName")]):
             yield Finding.skipped(owner, "it has no pod on a node, so no image is pulled")
             continue
         stuck = [(pod["metadata"]["name"], *image) for pod in pods for image in _missing(pod)]
         names = {pod_name for pod_name, *_ in stuck}
         reasons = "; ".join(sorted({f"{reason} for {image}: {message}" for _, image, reason, message in stuck}))
         problem = f"{len(names)} of {len(pods)} pods cannot pull an image: {reasons}"
-        yield Finding.that(
-            not stuck,
-            owner,
-            problem if stuck else f"{len(pods)} pods have their images",
-            rule="every pod has its images",
-            remedy="correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
-            "registry; until then a pod that is lost is not replaced",
-            code=code_of("image-pull-failed", (image for _, image, *_ in stuck)),
-        )
+        observation = problem if stuck else f"{len(pods)} pods have their images"
+        remedy = "correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
+        remedy += "registry; until then a pod that is lost is not replaced"
+        code = code_of("image-pull-failed", (image for _, image, *_ in stuck))
+        yield Finding.that(not stuck, owner, observation, rule="every pod has its images", remedy=remedy, code=code)
 
 
 def _missing(pod: dict[str, Any]) -> Iterator[tuple[str, str, str]]:

@@ -21,11 +21,8 @@ T = TypeVar("T")
 
 @dataclass
 class Contents:
-    """The objects of an inventory.
-
-    ``nodes`` are the schedulable and ready nodes of the cluster, ``resting`` the other nodes, on which pods may still
-    run; ``limits`` are the LimitRanges.
-    """
+    """The objects of an inventory. ``nodes`` are the schedulable and ready nodes, ``resting`` the other nodes, on which
+    pods may still run; ``limits`` are the LimitRanges."""
 
     workloads: list[Workload] = field(default_factory=list)
     services: list[Object] = field(default_factory=list)
@@ -134,19 +131,16 @@ class Indexes:
     def objects_by_name(self, group: str, kind: str, namespace: str) -> dict[str, Object] | None:
         """The objects of any other kind in a namespace, by name. None if the user may not list the kind."""
         if (group, kind) not in self._others:
-            groups: defaultdict[str, dict[str, Object]] | None = None
             try:
-                objects = self._inventory.objects(group, kind)
+                by_namespace = _by_namespace(self._inventory.objects(group, kind))
             except ApiError as error:
                 if error.status != 403:
                     raise
+                self._others[group, kind] = None
             else:
-                groups = defaultdict(dict)
-                for obj in objects:
-                    groups[obj["metadata"].get("namespace", "")][obj["metadata"]["name"]] = obj
-            self._others[group, kind] = groups
-        groups = self._others[group, kind]
-        return None if groups is None else groups[namespace]
+                indexes = {name: {o["metadata"]["name"]: o for o in objects} for name, objects in by_namespace.items()}
+                self._others[group, kind] = defaultdict(dict, indexes)
+        return None if (groups := self._others[group, kind]) is None else groups[namespace]
 
     @cached_property
     def controlled_pods(self) -> defaultdict[Any, list[Object]]:

@@ -29,7 +29,6 @@ CLASS = "kubernetes.io/ingress.class"
 
 DEFAULT = "ingressclass.kubernetes.io/is-default-class"
 
-
 RULE = "a request to a pod that is gone is retried on another pod, and a write is sent only once"
 
 
@@ -76,15 +75,12 @@ INGRESS_CONTROLLERS: ExtensionPoint[IngressController] = ExtensionPoint("Ingress
 
 def class_of(ingress: Object, kinds: Mapping[str, Object]) -> Object | None:
     """The IngressClass that an Ingress names, else the default one."""
-    annotations = annotations_of(ingress)
-    class_name = ingress["spec"].get("ingressClassName") or annotations.get(CLASS)
-    if class_name:
+    if class_name := ingress["spec"].get("ingressClassName") or annotations_of(ingress).get(CLASS):
         return kinds.get(str(class_name))
     return next((k for k in kinds.values() if annotations_of(k).get(DEFAULT) == "true"), None)
 
 
 def classes(cluster: Cluster) -> dict[str, Object]:
-    """The IngressClasses by name."""
     return {k["metadata"]["name"]: k for k in cluster.snapshot.list("networking.k8s.io/v1", "IngressClass")}
 
 
@@ -141,9 +137,7 @@ def check_retries(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
 
 def retries(ingresses: Iterable[Object], controllers: Controllers) -> Iterator[Finding]:
     """Each Ingress with a known controller has a failed request retried at another pod, and a write sent only once.
-
-    Raises `NotEvaluated` where there is no Ingress.
-    """
+    Raises `NotEvaluated` where there is no Ingress."""
     ingress_list = list(ingresses)
     require(ingress_list, "Ingress")
     rules = [supported.check_retries for supported in INGRESS_CONTROLLERS if supported.check_retries]

@@ -3,8 +3,7 @@
 A read-only check cannot ask the API server, so this module covers the part of CEL that such conditions commonly use:
 field access, ``has``, ``in``, ``==``, ``!=``, ``!``, ``&&``, ``||``, ``exists``, ``all``, ``startsWith``, ``endsWith``,
 ``contains``, and the order of integers. These have Python's grammar once the logical operators are renamed. Nothing is
-executed.
-Everything else, and every evaluation error, is unknown.
+executed. Everything else, and every evaluation error, is unknown.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from pytest_k8sha.rules.workloads.objects import Object, age, budget_selects, ne
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.state import OBSERVED, is_database, may_keep_data, program_of
 from pytest_k8sha.rules.workloads.taints import admits
-from pytest_k8sha.rules.workloads.workload import Workload, long_running, role_of
+from pytest_k8sha.rules.workloads.workload import Workload, long_running, ports_of, role_of
 
 __all__ = [
     "ALONE", "CONTROL_PLANE", "HOST", "OBSERVED", "SINGLE_WORKER", "ZONE",
@@ -89,10 +89,8 @@ class Inventory(Contents):
 
     @_per_workload
     def gets_requests(self, workload: Workload) -> bool:
-        """Whether a Service selects the workload's pods or a container declares a port, except for metrics and
-        health."""
-        ports = [port for container in workload.containers for port in container.get("ports") or []]
-        observed = self._observed_ports(workload)
+        """Whether a Service selects its pods or a container declares a port, except for metrics and health."""
+        ports, observed = ports_of(workload.containers), self._observed_ports(workload)
         return bool(self.fronts_of(workload)) or any(port.get("containerPort") not in observed for port in ports)
 
     @_per_workload
@@ -176,11 +174,8 @@ class Inventory(Contents):
 
     @_per_workload
     def serving(self, workload: Workload) -> list[Object]:
-        """The containers of the template that serve the workload's requests.
-
-        These are the containers and native sidecars behind a Service's target port, or else the containers that
-        declare a port, or else the default container. A probe of another sidecar therefore does not count.
-        """
+        """The template's containers and native sidecars behind a Service's target port, or else the containers that
+        declare a port, or else the default container. A probe of another sidecar therefore does not count."""
         target_ports = {target for service in self.services_of(workload) for target in _targets(service)}
         target_ports = target_ports - self._observed_ports(workload) or target_ports
         if reached := [c for c in long_running(workload.pod) if target_ports & _ports(c)]:
@@ -216,7 +211,7 @@ class Inventory(Contents):
 def _domain(node: Object, key: str) -> str:
     """Returns the value of a node's topology label, or the node's name for the hostname label. Empty if it has none."""
     name = str(node["metadata"]["name"]) if key == HOST else ""
-    return str((node["metadata"].get("labels") or {}).get(key) or name)
+    return str(labels_of(node).get(key) or name)
 
 
 def _is_monitoring_port(port: Mapping[str, Any]) -> bool:

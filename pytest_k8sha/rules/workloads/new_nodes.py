@@ -6,15 +6,14 @@ import re
 from collections.abc import Iterable, Mapping
 from functools import cached_property
 from itertools import chain, product
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.rules.workloads import node_affinity, node_bound_pods
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import labels_of
 
-if TYPE_CHECKING:
-    Term = list[Mapping[str, Any]]
+Term = list[Mapping[str, Any]]
 
 _POD_PIN = re.compile(r"kubernetes\.io/hostname|metadata\.name")
 _VOLUME_PIN = re.compile(r"(.*[/.])?(node|host)-?(name|id)?|metadata\.name", re.IGNORECASE)

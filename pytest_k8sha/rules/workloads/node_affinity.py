@@ -17,8 +17,7 @@ def matches(pod_spec: Mapping[str, Any], node: Mapping[str, Any]) -> bool:
     labels = labels_of(node)
     if not (pod_spec.get("nodeSelector") or {}).items() <= labels.items():
         return False
-    required = _required(pod_spec)
-    if not required:
+    if not (required := _required(pod_spec)):
         return True
     values = {"matchExpressions": labels, "matchFields": {NODE_NAME: node["metadata"]["name"]}}
     for term in required.get("nodeSelectorTerms") or []:
@@ -32,14 +31,10 @@ def terms(pod_spec: Mapping[str, Any]) -> list[list[Mapping[str, Any]]]:
     """The ``nodeSelector`` and the required affinity as alternatives, each a list of requirements."""
     labels = pod_spec.get("nodeSelector") or {}
     selector: list[Mapping[str, Any]] = [{"key": k, "operator": "In", "values": [v]} for k, v in labels.items()]
-    required = _required(pod_spec)
-    if not required:
+    if not (required := _required(pod_spec)):
         return [selector]
-    alternatives = [
-        [*(term.get("matchExpressions") or []), *(term.get("matchFields") or [])]
-        for term in required.get("nodeSelectorTerms") or []
-    ]
-    return [[*selector, *requirements] for requirements in alternatives if requirements]
+    parts = ((t.get("matchExpressions"), t.get("matchFields")) for t in required.get("nodeSelectorTerms") or [])
+    return [[*selector, *(by_label or []), *(by_field or [])] for by_label, by_field in parts if by_label or by_field]
 
 
 def requiring(selector: Mapping[str, Any]) -> dict[str, Any]:

@@ -134,8 +134,7 @@ class NodeAutoscalers:
 
 @for_any_kind
 def disruption_blockers(inventory: Inventory) -> Iterator[Finding]:
-    """Settings that stop an autoscaler's drain although the eviction API would allow it. Reports nothing for a workload
-    without them."""
+    """Reports only the settings that stop an autoscaler's drain although the eviction API would allow it."""
     autoscalers = NodeAutoscalers(inventory).by_name.values()
     for workload in inventory.scalable:
         for autoscaler in autoscalers:

@@ -181,12 +181,14 @@ def _replica_groups(inventory: Inventory) -> Iterator[Workload]:
             siblings.setdefault(identity, []).append(workload)
     names = set(inventory.indexes.by_name)
     for (namespace, api_version, kind, name, program, _), members in siblings.items():
-        if len(members) < 2 or not _selected_together(inventory, members):
+        selecting = ({id(obj) for obj in (*inventory.services_of(w), *inventory.budgets_of(w))} for w in members)
+        if len(members) < 2 or not set.intersection(*selecting):
             continue
         templates = [{"metadata": {"labels": w.labels, "annotations": w.annotations}, "spec": w.pod} for w in members]
         template = _template(templates)
-        for key in ("nodeSelector", "affinity"):  # the operator may assign each member to its own node or zone
-            if any(_node_constraint(w.pod, key) != _node_constraint(members[0].pod, key) for w in members):
+        # The operator may assign each member to its own node or zone.
+        for key, path in (("nodeSelector", "nodeSelector"), ("affinity", "affinity.nodeAffinity")):
+            if any(value_at(w.pod, path) != value_at(members[0].pod, path) for w in members):
                 first = members[0].pod.get(key) or {}
                 template["spec"][key] = {k: v for k, v in first.items() if k.startswith("podA")}
         prefix = min(workload.name for workload in members).rpartition("-")[0]
@@ -203,12 +205,3 @@ def _replica_groups(inventory: Inventory) -> Iterator[Workload]:
             group = replace(group, suffix=min(workload.name for workload in members))
         names.add(str(group))
         yield group
-
-
-def _node_constraint(pod_spec: Object, key: str) -> Any:
-    return value_at(pod_spec, "affinity.nodeAffinity" if key == "affinity" else key)
-
-
-def _selected_together(inventory: Inventory, members: list[Workload]) -> bool:
-    selecting = ({id(obj) for obj in (*inventory.services_of(w), *inventory.budgets_of(w))} for w in members)
-    return bool(set.intersection(*selecting))

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from fractions import Fraction
 from typing import Any
 
+from pytest_k8sha.clusters.kube.objects import is_terminated
 from pytest_k8sha.rules.workloads import pod_resources
 
 _COMPUTE = ("cpu", "memory")
@@ -25,8 +26,7 @@ def rejection(
     ``removed`` and ``added`` are the pods of the namespace that were deleted and created since the status of the
     quotas was computed. The defaults of LimitRanges must already be applied to ``pod``.
     """
-    matching = [quota for quota in quotas if _in_scope(quota, pod["spec"])]
-    if not matching:
+    if not (matching := [quota for quota in quotas if _in_scope(quota, pod["spec"])]):
         return ""
     needed = _usage({"spec": pod["spec"]})
     changes = [(sign, other["spec"], _usage(other)) for sign, pods in ((-1, removed), (1, added)) for other in pods]
@@ -47,7 +47,7 @@ def rejection(
 
 def _usage(pod: Mapping[str, Any]) -> pod_resources.Amounts:
     usage = {"count/pods": Fraction(1)}
-    if (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}:
+    if is_terminated(pod):
         return usage
     usage["pods"] = Fraction(1)
     for name, value in pod_resources.requests(pod["spec"]).items():
@@ -90,14 +90,9 @@ def _matches(scope: Mapping[str, Any], spec: Mapping[str, Any]) -> bool:
         priority = spec.get("priorityClassName")
         listed = priority in (scope.get("values") or ())
         return {"In": listed, "NotIn": not listed, "Exists": bool(priority)}.get(scope["operator"], not priority)
-    return name == "CrossNamespacePodAffinity" and _crosses_namespaces(spec.get("affinity") or {})
-
-
-def _crosses_namespaces(affinity: Mapping[str, Any]) -> bool:
-    terms = (
-        term.get("podAffinityTerm", term)
-        for kind in ("podAffinity", "podAntiAffinity")
-        for group in (affinity.get(kind) or {}).values()
-        for term in group or ()
-    )
+    if name != "CrossNamespacePodAffinity":
+        return False
+    affinity = spec.get("affinity") or {}
+    groups = (group for kind in ("podAffinity", "podAntiAffinity") for group in (affinity.get(kind) or {}).values())
+    terms = (term.get("podAffinityTerm", term) for group in groups for term in group or ())
     return any(term.get("namespaces") or term.get("namespaceSelector") is not None for term in terms)

@@ -9,10 +9,11 @@ from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.state import DATA_PORTS, is_cache, is_database
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _WEB_PORTS = {80, 443}
 _POD_VOLUMES = {"name", "configMap", "downwardAPI", "emptyDir", "ephemeral", "image", "projected", "secret"}
+"""Any other volume may outlive its pod."""
 
 
 def purposes(inventory: Inventory) -> dict[str, Purpose]:
@@ -23,30 +24,17 @@ def purposes(inventory: Inventory) -> dict[str, Purpose]:
 
 def _purpose(inventory: Inventory, workload: Workload) -> Purpose | None:
     services = inventory.fronts_of(workload)
-    if any(map(_is_cluster_dns, inventory.services_of(workload))):
+    names = ((s["metadata"].get("namespace"), labels_of(s).get("k8s-app")) for s in inventory.services_of(workload))
+    if ("kube-system", "kube-dns") in names:
         return Purpose.DNS
     ports = {port.get("port") for service in services for port in value_at(service, "spec.ports") or ()}
-    is_persistent = _is_persistent(workload)
+    sources = {source for volume in workload.pod.get("volumes") or () for source in volume}
+    is_persistent = bool(workload.spec.get("volumeClaimTemplates") or sources - _POD_VOLUMES)
     if is_database(workload) or (is_persistent and ports and ports <= DATA_PORTS):
         if not (is_persistent or is_cache(workload)):
             return Purpose.EPHEMERAL_DATABASE
         if is_persistent or workload.kind != "Deployment":
             return Purpose.DATABASE
-    if any(map(_is_external, services)) or _WEB_PORTS.intersection(workload.host_ports):
-        return Purpose.ENTRY_POINT
-    return None
-
-
-def _is_cluster_dns(service: Object) -> bool:
-    return service["metadata"].get("namespace") == "kube-system" and labels_of(service).get("k8s-app") == "kube-dns"
-
-
-def _is_persistent(workload: Workload) -> bool:
-    """Whether it has a volume that may outlive its pod."""
-    sources = {source for volume in workload.pod.get("volumes") or () for source in volume}
-    return bool(workload.spec.get("volumeClaimTemplates") or sources - _POD_VOLUMES)
-
-
-def _is_external(service: Object) -> bool:
-    spec = service.get("spec") or {}
-    return spec.get("type") in {"LoadBalancer", "NodePort"} or bool(spec.get("externalIPs"))
+    specs = (service.get("spec") or {} for service in services)
+    is_external = any(spec.get("type") in {"LoadBalancer", "NodePort"} or spec.get("externalIPs") for spec in specs)
+    return Purpose.ENTRY_POINT if is_external or _WEB_PORTS.intersection(workload.host_ports) else None

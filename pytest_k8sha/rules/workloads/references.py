@@ -94,14 +94,14 @@ def _replicas(
         scaler = inventory.indexes.autoscaler_of(workload)
         minimum = inventory.wanted(workload)
         note = " at its autoscaler's minimum" if minimum != workload.replicas else ""
+        note += f" ({workload.counted})" if workload.counted else ""
         remedy = shared_claims.decision(workload)
         if minimum < least and not remedy:
             remedy = _more_replicas(inventory, workload, scaler, least) + _precondition(topology, workload, least)
         yield Finding.that(
             minimum >= least,
             workload,
-            f"{minimum} replica{'s' if minimum != 1 else ''}{note}"
-            + (f" ({workload.counted})" if workload.counted else ""),
+            f"{minimum} replica{'s' if minimum != 1 else ''}{note}",
             rule=f"a service has {least} replicas or more",
             remedy=remedy,
             related=[scaler] if scaler else [],
@@ -168,8 +168,7 @@ def check_headless_services(inventory: Inventory, judge: Judge) -> None:
 
 @remedies.for_any_kind
 def stateful_services(inventory: Inventory) -> Iterator[Finding]:
-    """The ``serviceName`` of each StatefulSet is a headless Service that selects its pods, so that their
-    names resolve."""
+    """The ``serviceName`` of each StatefulSet is a headless Service that selects its pods, so their names resolve."""
     services = {(s["metadata"].get("namespace", ""), s["metadata"]["name"]): s for s in inventory.services}
     for workload in inventory.workloads:
         if workload.kind != "StatefulSet" or workload.derived:

@@ -46,16 +46,14 @@ def for_workload(workload: Workload, remedy: str) -> str:
 
 def for_object(obj: Object, remedy: str) -> str:
     """Adapts a remedy to a Service, budget or autoscaler that its owner may have generated."""
-    owner = owner_of(obj)
-    if not owner:
+    if not (owner := owner_of(obj)):
         return remedy
     return f"change {owner.get('kind')} {owner.get('name')}, from which this {obj.get('kind')} is generated: {remedy}"
 
 
 def for_autoscaler(scaler: Object, remedy: str) -> str:
     """Adapts a remedy to the source of a generated autoscaler, because its generator would revert a direct change."""
-    source = scale_to_zero.source_of(scaler)
-    if not source:
+    if not (source := scale_to_zero.source_of(scaler)):
         return remedy
     for field, source_field in source.generator.fields.items():
         remedy = remedy.replace(field, source_field)

@@ -142,10 +142,8 @@ class _Replacement:
         lower = f"lower {term.field}.minDomains to {max(1, left)}"
         if not honors:
             field = f"{term.field}.nodeTaintsPolicy"
-            observation = (
-                f"nodeTaintsPolicy Ignore with maxSkew {skew}: "
-                f"a lost {domain} still counts as an empty one, and replacements stay Pending until it is back"
-            )
+            effect = f"a lost {domain} still counts as an empty one, and replacements stay Pending until it is back"
+            observation = f"nodeTaintsPolicy Ignore with maxSkew {skew}: {effect}"
             remedy = f"set {field}: Honor" + (f", and {lower}" if 0 < left < least else "")
             failure = self._failure(key, "node-taints-ignored", observation, remedy, field)
             return self._unless_added(failure, key, needed)
@@ -159,10 +157,8 @@ class _Replacement:
             return self._unless_added(failure, key, needed)
         if not 0 <= left < least:
             return None
-        observation = (
-            f"minDomains {least} with maxSkew {skew}: after one is lost, the other {domain}s fit {left * skew} of "
-            f"{replicas} replicas, and the others stay Pending"
-        )
+        effect = f"the other {domain}s fit {left * skew} of {replicas} replicas, and the others stay Pending"
+        observation = f"minDomains {least} with maxSkew {skew}: after one is lost, {effect}"
         remedy = f"{lower}, or add {domain}s" if left else self._more_domains(key)
         failure = self._failure(key, "min-domains", observation, remedy, f"{term.field}.minDomains")
         return self._unless_added(failure, key, min(needed, least - left))
@@ -172,15 +168,10 @@ class _Replacement:
         count, domain = len(self._inventory.room(self._workload, key)), PLACES.get(key, key)
         if not self._topology.nodes or count > replicas:
             return None
-        observation = (
-            f"required anti-affinity and {replicas} replicas need {replicas + 1} {domain}s to replace a lost one; "
-            f"{count} can run it"
-        )
-        remedy = self._more_domains(key)
-        if count > 1:
-            remedy += (
-                f", or, if two replicas may share a {domain}, use {CONSTRAINTS} with nodeTaintsPolicy: Honor instead"
-            )
+        need = f"{replicas + 1} {domain}s to replace a lost one"
+        observation = f"required anti-affinity and {replicas} replicas need {need}; {count} can run it"
+        alternative = f"if two replicas may share a {domain}, use {CONSTRAINTS} with nodeTaintsPolicy: Honor instead"
+        remedy = self._more_domains(key) + (f", or, {alternative}" if count > 1 else "")
         failure = self._failure(key, "anti-affinity-without-spare", observation, remedy, term.field)
         return self._unless_added(failure, key, replicas + 1 - count)
 
@@ -195,14 +186,10 @@ class _Replacement:
             if any(mounting & topology.matching(spec) for spec in topology.specs(workload)):
                 continue
             affinity = node_affinity.describe(volume.affinity)["affinity.nodeAffinity"]
-            failure = self._failure(
-                HOST,
-                "volume-node-affinity-conflict",
-                f"no node that accepts {volume.pod} can mount PersistentVolume {volume.name}, which "
-                f"requires {affinity}",
-                f"add a node with {affinity} that accepts the pod, or restore the data into a new volume",
-                f"{POD}.volumes",
-            )
+            volume_text = f"PersistentVolume {volume.name}, which requires {affinity}"
+            text = f"no node that accepts {volume.pod} can mount {volume_text}"
+            remedy = f"add a node with {affinity} that accepts the pod, or restore the data into a new volume"
+            failure = self._failure(HOST, "volume-node-affinity-conflict", text, remedy, f"{POD}.volumes")
             if result := self._unless_added(failure, HOST, 1, volume.pod):
                 yield result
                 return
@@ -275,13 +262,7 @@ class _Replacement:
         return Finding.skipped(self._subject(key), reason, about=self._workload)
 
     def _failure(self, key: str, code: str, observation: str, remedy: str, field: str) -> Finding:
+        subject, code, about = self._subject(key), f"{code}:{PLACES.get(key, key)}", self._workload
         return Finding.failed(
-            self._subject(key),
-            observation,
-            rule=RULE,
-            remedy=remedy,
-            about=self._workload,
-            field=field,
-            name=str(self._workload),
-            code=f"{code}:{PLACES.get(key, key)}",
+            subject, observation, rule=RULE, remedy=remedy, about=about, field=field, name=str(about), code=code
         )

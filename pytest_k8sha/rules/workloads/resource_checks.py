@@ -146,8 +146,7 @@ class ResourceRule:
         except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others
             # These two name a field or a type. Any other error may quote a value.
             detail = error if isinstance(error, KeyError | AttributeError) else redact_text(error)
-            observation = f"the check raised {type(error).__name__}: {detail}"
-            results.append(Finding.inconclusive(obj, observation))
+            results.append(Finding.inconclusive(obj, f"the check raised {type(error).__name__}: {detail}"))
         return results or [Finding.passed(obj, "no problems found", rule=self.rule)]
 
 

@@ -74,27 +74,18 @@ def check_scale_down(inventory: Inventory, judge: Judge) -> None:
 
 
 def dips(inventory: Inventory) -> Iterator[Finding]:
-    """Each autoscaler keeps half of its maximum of replicas through a dip of `DIP` seconds in the load.
-
-    Raises `NotEvaluated` where there is no autoscaler.
-    """
+    """Each autoscaler keeps half of its maximum of replicas through a dip of `DIP` seconds in the load. Raises
+    `NotEvaluated` where there is no autoscaler."""
     require(inventory.autoscalers, "HorizontalPodAutoscaler")
     for scaler in inventory.autoscalers:
         most, left = int(scaler["spec"]["maxReplicas"]), _left(scaler)
+        field = "spec.behavior.scaleDown.stabilizationWindowSeconds"
         remaining = f"{left} of {most} replicas are left after {DIP} s without measured load"
-        yield Finding.that(
-            left * 2 >= most,
-            scaler,
-            f"stabilizationWindowSeconds {window(scaler)}: {remaining}",
-            rule=f"an autoscaler removes no more than half of its replicas within {DIP} s",
-            remedy=remedies.for_autoscaler(
-                scaler,
-                f"set spec.behavior.scaleDown.stabilizationWindowSeconds: {WINDOW}, its default; or at least {DIP}, "
-                "or have its policies remove fewer replicas at a time, such as 10 percent in 60 s",
-            ),
-            code="scale-down-too-fast",
-            field="spec.behavior.scaleDown.stabilizationWindowSeconds",
-        )
+        text, code = f"stabilizationWindowSeconds {window(scaler)}: {remaining}", "scale-down-too-fast"
+        rule = f"an autoscaler removes no more than half of its replicas within {DIP} s"
+        slower = "have its policies remove fewer replicas at a time, such as 10 percent in 60 s"
+        remedy = remedies.for_autoscaler(scaler, f"set {field}: {WINDOW}, its default; or at least {DIP}, or {slower}")
+        yield Finding.that(left * 2 >= most, scaler, text, rule=rule, remedy=remedy, code=code, field=field)
 
 
 def _rules(scaler: Object) -> Mapping[str, Any]:
@@ -114,22 +105,15 @@ def _left(scaler: Object) -> int:
     for moment in range(LOOK, DIP + 1, LOOK):
         if moment <= window(scaler):
             continue  # the last high recommendation is still within the window
-        allowed = choose(
-            _kept(
-                policy, now + sum(count for when, count in removed.items() if moment - when < policy["periodSeconds"])
-            )
-            for policy in rules.get("policies") or POLICIES
-        )
-        removed[moment] = now - max(least, min(now, allowed))
+        kept = []
+        for policy in rules.get("policies") or POLICIES:
+            before = now + sum(count for when, count in removed.items() if moment - when < policy["periodSeconds"])
+            value = int(policy["value"])
+            # Rounded down. The controller uses floating point, in which 20 reduced by 80 percent is just below 4.
+            kept.append(before - value if policy["type"] == "Pods" else int(before * (1 - value / 100)))
+        removed[moment] = now - max(least, min(now, choose(kept)))
         now -= removed[moment]
     return now
-
-
-def _kept(policy: Mapping[str, Any], before: int) -> int:
-    """Returns how many replicas a policy keeps of those at the start of its period, rounded down. The controller uses
-    floating point, in which 20 reduced by 80 percent is just below 4."""
-    value = int(policy["value"])
-    return before - value if policy["type"] == "Pods" else int(before * (1 - value / 100))
 
 
 def _fix(planner: Planner, result: Finding) -> Fix | None:

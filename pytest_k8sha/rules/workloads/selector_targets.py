@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.label_index import LabelIndex
 from pytest_k8sha.clusters.kube.selectors import required_labels, text
 from pytest_k8sha.core.finding import Finding, ref_of
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, operators, remedies
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -20,7 +21,7 @@ from pytest_k8sha.rules.workloads.fixes import services
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.objects import labels_of
 from pytest_k8sha.rules.workloads.results import code_of
-from pytest_k8sha.rules.workloads.workload import long_running
+from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef
@@ -46,11 +47,8 @@ class _Targets:
 
     @cached_property
     def _values(self) -> dict[str, list[str]]:
-        values: dict[str, set[str]] = {}
-        for labels, _ in self.specs.items:
-            for key, value in labels.items():
-                values.setdefault(key, set()).add(value)
-        return {key: sorted(of_key) for key, of_key in values.items()}
+        values = grouped(label for labels, _ in self.specs.items for label in labels.items())
+        return {key: sorted(set(of_key)) for key, of_key in values.items()}
 
     def nearest(self, selector: Mapping[str, str]) -> str:
         """The labels of the pods that match the selector best, reduced to the keys of the selector."""
@@ -67,15 +65,13 @@ class _Targets:
         """Why a selector matches no pod by design, except for one label that is set at run time; else empty."""
         for key, value in selector.items():
             rest = {other: selector[other] for other in selector if other != key}
-            if not rest or not self._is_runtime_label(key):
+            is_set_at_run_time = "role" in key.lower() or not self.workloads.has_key(key)
+            if not rest or not is_set_at_run_time:
                 continue
             for workload in islice(self.workloads.select({"matchLabels": rest}), _CANDIDATES):
                 if reason := self._reason(obj, workload, key, value):
                     return reason
         return ""
-
-    def _is_runtime_label(self, key: str) -> bool:
-        return "role" in key.lower() or not self.workloads.has_key(key)
 
     def _reason(self, obj: Object, workload: Workload, key: str, value: str) -> str:
         custom = custom_kinds.of(workload)
@@ -117,9 +113,8 @@ def _meant_namespaces(manifests: Manifests, ref: ObjectRef, selector: Object | N
     indexes, is_service = manifests.inventory.indexes, ref.kind == "Service"
     full = {"matchLabels": selector} if is_service else selector
     for name in sorted({*indexes.workloads, *indexes.pods})[:200] if selector and ref.namespace != "default" else ():
-        pods = [w.labels for w in indexes.template_labels(name).select(full)] + [
-            *map(labels_of, indexes.pod_labels(name).select(full))
-        ]
+        pods = [workload.labels for workload in indexes.template_labels(name).select(full)]
+        pods += map(labels_of, indexes.pod_labels(name).select(full))
         rivals = (indexes.service_selectors if is_service else indexes.budget_selectors)(name)
         if pods and name != "default" and manifests.shows_pods(name) and not rivals.matching(*pods):
             yield name
@@ -151,11 +146,9 @@ def check_selectors(inventory: Inventory, judge: Judge) -> None:
 
 
 def selectors(inventory: Inventory) -> Iterator[Finding]:
-    """Each Service and each PodDisruptionBudget selects pods, and these have each named target port.
-
-    Skips Services without a selector, whose endpoints are managed by hand, ExternalName Services, and selectors that
-    match no pod by design.
-    """
+    """Each Service and each PodDisruptionBudget selects pods, and these have each named target port. Skips Services
+    without a selector, whose endpoints are managed by hand, ExternalName Services, and selectors that match no pod by
+    design."""
     namespaces: dict[str, _Targets] = {}
     selecting = [(service, True) for service in inventory.services] + [(b, False) for b in inventory.budgets]
     for obj, is_service in selecting:
@@ -169,12 +162,11 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
         targets, full = namespaces[namespace], {"matchLabels": selector} if is_service else selector
         plain = required_labels(full)
         if next(targets.specs.select(full), None):
-            passed = Finding.passed(obj, f"selects {text(selector)}")
             if is_service:
                 running = [workload for workload in targets.workloads.select(full) if workload.replicas]
                 yield _too_wide(obj, running) or _ports(obj, (spec for _, spec in targets.specs.select(full)))
             else:
-                yield passed
+                yield Finding.passed(obj, f"selects {text(selector)}")
         elif reason := targets.expected_empty(obj, plain):
             yield Finding.skipped(obj, reason)
         else:
@@ -184,19 +176,14 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
 
 def _misses(obj: Object, selector: str, near: str, field: str, labels: Mapping[str, str]) -> Finding:
     remedy = f"make {field} equal to the labels in spec.template.metadata.labels of the workload it is meant for"
-    role = next((f"{key}={value}" for key, value in labels.items() if "role" in key.lower()), "")
-    if role:
-        remedy = (
-            f"if {role} is set at run time, find out why no pod has that role, and keep the selector; else {remedy}"
-        )
-    return Finding.failed(
-        obj,
-        f"{selector} matches no pod of the namespace" + (f"; the closest match is {near}" if near else ""),
-        rule="a selector matches at least one pod",
-        remedy=remedy if role else remedies.for_object(obj, remedy),
-        field=field,
-        code="selects-no-pod",
-    )
+    if role := next((f"{key}={value}" for key, value in labels.items() if "role" in key.lower()), ""):
+        advice = f"if {role} is set at run time, find out why no pod has that role, and keep the selector"
+        remedy = f"{advice}; else {remedy}"
+    else:
+        remedy = remedies.for_object(obj, remedy)
+    observation = f"{selector} matches no pod of the namespace" + (f"; the closest match is {near}" if near else "")
+    rule = "a selector matches at least one pod"
+    return Finding.failed(obj, observation, rule=rule, remedy=remedy, field=field, code="selects-no-pod")
 
 
 @lru_cache(maxsize=1024)
@@ -215,9 +202,7 @@ def _too_wide(service: Object, workloads: list[Workload]) -> Finding | None:
     spec = service["spec"]
     if len(workloads) < 2 or spec.get("clusterIP") == "None":
         return None
-    declared = [
-        (w, {p.get("containerPort") for c in long_running(w.pod) for p in c.get("ports") or []}) for w in workloads
-    ]
+    declared = [(w, {port.get("containerPort") for port in ports_of(long_running(w.pod))}) for w in workloads]
     for target in (port.get("targetPort") or port.get("port") for port in spec.get("ports") or []):
         server = next((workload for workload, ports in declared if target in ports), None)
         other = next((workload for workload, ports in declared if ports and target not in ports), None)
@@ -238,14 +223,13 @@ def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:
     spec = service["spec"]
     unknown = [p["targetPort"] for p in spec.get("ports") or [] if isinstance(p.get("targetPort"), str)]
     while unknown and (pod := next(pod_specs, None)) is not None:
-        names = {port.get("name") for container in long_running(pod) for port in container.get("ports") or []}
+        names = {port.get("name") for port in ports_of(long_running(pod))}
         unknown = [name for name in unknown if name not in names]
+    problem = f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
     return Finding.that(
         not unknown,
         service,
-        f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
-        if unknown
-        else f"selects {text(spec['selector'])}",
+        problem if unknown else f"selects {text(spec['selector'])}",
         rule="a selector matches at least one pod, and each named targetPort exists in those pods",
         remedy="make spec.ports[].targetPort equal to the name of a port in spec.template.spec.containers[].ports",
         field="spec.ports",

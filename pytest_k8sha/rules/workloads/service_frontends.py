@@ -53,9 +53,8 @@ class ServiceFrontend:
     @property
     def sticky(self) -> bool:
         """Whether clients need session affinity, according to the Service's ``sessionAffinity`` or `STICKY`."""
-        annotations = annotations_of(self.service)
         by_client_ip = (self.service.get("spec") or {}).get("sessionAffinity") == "ClientIP"
-        return by_client_ip or str(annotations.get(STICKY, "")).lower() == "true"
+        return by_client_ip or str(annotations_of(self.service).get(STICKY, "")).lower() == "true"
 
     def at(self, host: str, port: int) -> ServiceFrontend:
         """The same port at another address."""
@@ -86,8 +85,7 @@ class ServiceFrontend:
 
 
 def fronts(inventory: Inventory) -> list[ServiceFrontend]:
-    """The Service ports of every scalable workload. Headless Services are left out, since their clients address the
-    pods themselves."""
+    """The Service ports of every scalable workload, except headless Services, whose clients address the pods."""
     return [frontend for workload in inventory.scalable for frontend in of(inventory, workload)]
 
 
@@ -105,21 +103,13 @@ def of(inventory: Inventory, workload: Workload) -> list[ServiceFrontend]:
             scheme, path = _shared_request(inventory, service, ports[0])
         annotations = annotations_of(service)
         path = annotations.get(PATH, path)
-        frontends.append(
-            ServiceFrontend(
-                workload,
-                service,
-                address,
-                int(ports[0]["port"]),
-                "http" if annotations.get(PATH) and scheme == "tcp" else scheme,
-                path,
-                _number(annotations.get(RATE), DEFAULT_RATE, most=1000.0),
-                _number(annotations.get(TIMEOUT), DEFAULT_TIMEOUT, most=60.0),
-                ports[0],
-                str(annotations.get(INSTANCE, "")),
-                _number(annotations.get(LOAD), DEFAULT_LOAD, most=1000.0),
-            )
-        )
+        scheme = "http" if annotations.get(PATH) and scheme == "tcp" else scheme
+        rate = _number(annotations.get(RATE), DEFAULT_RATE, most=1000.0)
+        timeout = _number(annotations.get(TIMEOUT), DEFAULT_TIMEOUT, most=60.0)
+        load = _number(annotations.get(LOAD), DEFAULT_LOAD, most=1000.0)
+        entry, port, instance = ports[0], int(ports[0]["port"]), str(annotations.get(INSTANCE, ""))
+        frontend = ServiceFrontend(workload, service, address, port, scheme, path, rate, timeout, entry, instance, load)
+        frontends.append(frontend)
     return frontends
 
 

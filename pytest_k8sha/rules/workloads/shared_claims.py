@@ -42,20 +42,14 @@ def may_run_alone(workload: Workload) -> bool:
     """Whether only the documentation of its program can tell if a second replica is safe."""
     if workload.replicas > 1 or workload.operator or _REPLICATED.search(workload.name):
         return False
-    return (
-        workload.kind == "StatefulSet"
-        or bool(_CONTROLLER.search(workload.name))
-        or namespaces.is_system(workload.namespace)
-        or namespaces.is_add_on(workload.namespace)
-    )
+    if workload.kind == "StatefulSet" or _CONTROLLER.search(workload.name):
+        return True
+    return namespaces.is_system(workload.namespace) or namespaces.is_add_on(workload.namespace)
 
 
 def qualified(workload: Workload, remedy: str) -> str:
     """A remedy that runs more pods at once, with its condition, or else the decision that replaces it."""
     if choices := decision(workload):
         return choices
-    if may_run_alone(workload):
-        return (
-            f"accept the outage, unless its program supports several replicas, as with leader election; if so, {remedy}"
-        )
-    return remedy
+    condition = "accept the outage, unless its program supports several replicas, as with leader election"
+    return f"{condition}; if so, {remedy}" if may_run_alone(workload) else remedy

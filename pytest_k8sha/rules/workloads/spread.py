@@ -41,6 +41,9 @@ ZONES_UNKNOWN = "it is not known whether the cluster has two zones"
 COMPARED = 10
 """The number of other workloads that are examined for a selector that matches many."""
 
+_Totals = dict[tuple[int, str], tuple[int, Counter[str]]]
+"""Caches the replicas and the ready pods by domain of all workloads of a budget."""
+
 _ZONE_CODES = (
     *("spread-not-enforced", "spread-selector-mismatch", "spread-selector-too-broad", "spread-counts-old-pods"),
     *("node-selector", "untolerated-taints", "volume-affinity", "pod-affinity"),
@@ -95,15 +98,10 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     subject = f"{workload} over {domain}s"
 
     def failure(code: str, observation: str, remedy: str = "", field: str = CONSTRAINTS) -> Finding:
+        rule = f"replicas are spread over {domain}s by a required scheduling constraint"
+        remedy, code = remedy or _spread_remedy(topology, workload, key), f"{code}:{domain}"
         return Finding.failed(
-            subject,
-            observation,
-            rule=f"replicas are spread over {domain}s by a required scheduling constraint",
-            remedy=remedy or _spread_remedy(topology, workload, key),
-            about=workload,
-            field=field,
-            name=str(workload),
-            code=f"{code}:{domain}",
+            subject, observation, rule=rule, remedy=remedy, about=workload, field=field, name=str(workload), code=code
         )
 
     # Without nodes, as in the linter, a constraint over zones shows that the cluster is meant to have several.
@@ -115,11 +113,8 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     if key == ZONE and not effective and exceeds_each_zone(topology, workload):
         return Finding.skipped(subject, "each replica needs its own node, and no zone has enough now", about=workload)
     if terms and not effective:
-        selectors = "; ".join(
-            f"{described(term, replicas)} selects "
-            + (text(term.selector) if term.selector else "no pod of its namespace")
-            for term in terms
-        )
+        texts = ((term, text(term.selector) if term.selector else "no pod of its namespace") for term in terms)
+        selectors = "; ".join(f"{described(term, replicas)} selects {selector}" for term, selector in texts)
         observation = f"its selector does not match the workload's own pods, so it has no effect: {selectors}"
         return failure("spread-selector-mismatch", observation)
     if not terms:
@@ -196,8 +191,7 @@ def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart:
     if cause := confinement(topology, workload, key):
         steps.append(cause.remedy)
     terms = [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
-    binding = [term for term in terms if term.binds(max(2, replicas))]
-    if not binding:
+    if not (binding := [term for term in terms if term.binds(max(2, replicas))]):
         label = revision_labels().get(workload.kind)
         revision = f", matchLabelKeys: [{label}]" if label else ""
         # The API server rejects two constraints with the same topologyKey and whenUnsatisfiable.
@@ -208,7 +202,11 @@ def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart:
             f"{f'change {existing} to' if existing else f'add to {CONSTRAINTS}'}: topologyKey: {key}, maxSkew: 1, "
             f"whenUnsatisfiable: {mode}, nodeTaintsPolicy: Honor, labelSelector: {own_labels(workload)}{revision}"
         )
-        steps += [*_labeling(topology, workload, key), step]
+        labeled = topology.inventory.domains_by_node(key)  # DoNotSchedule excludes the nodes that lack the label
+        nodes = () if len(labeled) == len(topology.nodes) else topology.matching(topology.specs(workload)[0])
+        if unlabeled := [node for node in nodes if node not in labeled]:
+            steps.append(f"label {min(unlabeled)} and all other nodes with {key}, or the constraint excludes them")
+        steps.append(step)
     elif gap := _gap(topology, workload, binding[0]):
         steps.append(gap[2])
     if restart and not (cause and cause.code == "volume-affinity"):
@@ -222,15 +220,6 @@ def _could_block(topology: Topology, workload: Workload, key: str) -> bool:
     kept = {t.key: t.obj | {"nodeTaintsPolicy": "Honor"} for t in terms_of(workload) if t.is_constraint and t.hard}
     zones = {ZONE: constraint | {"topologyKey": ZONE}} if topology.zoned else {}
     return spreading.blocks(topology, workload, [*(zones | kept | {key: constraint | {"topologyKey": key}}).values()])
-
-
-def _labeling(topology: Topology, workload: Workload, key: str) -> Iterator[str]:
-    """DoNotSchedule excludes the nodes that lack the label."""
-    labeled = topology.inventory.domains_by_node(key)
-    if len(labeled) == len(topology.nodes):
-        return
-    if unlabeled := sorted(topology.matching(topology.specs(workload)[0]) - labeled.keys()):
-        yield f"label {unlabeled[0]} and all other nodes with {key}, or the constraint excludes them"
 
 
 def placed(inventory: Inventory, workload: Workload, key: str) -> Counter[str]:
@@ -263,7 +252,6 @@ def check_placement(inventory: Inventory, judge: Judge) -> None:
 
 @for_any_kind
 def placement(inventory: Inventory) -> Iterator[Finding]:
-    """Workloads of two or more replicas run on two nodes and, where the cluster has them, in two zones."""
     return _over_places(Topology(inventory), _check_placement)
 
 
@@ -314,7 +302,7 @@ def check_domain_loss(inventory: Inventory, judge: Judge) -> None:
 def losses(inventory: Inventory) -> Iterator[Finding]:
     """After the loss of any node or zone, the ``minAvailable`` of the budget and at least one replica remain ready.
     Reports each workload once, with its worst loss."""
-    topology, needs = Topology(inventory), _Needs(inventory)
+    topology, totals = Topology(inventory), _Totals()
     for workload in inventory.scalable:
         if reason := inventory.redundancy_exemption(workload):
             yield Finding.skipped(workload, reason)
@@ -327,7 +315,7 @@ def losses(inventory: Inventory) -> Iterator[Finding]:
             total, unknown = counts.total(), counts[UNKNOWN]
             domain_counts = [(count, name) for name, count in counts.items() if name != UNKNOWN]
             lost, worst = max(domain_counts, default=(0, UNKNOWN))
-            need, why = needs.of(workload, key, worst)
+            need, why = _need(inventory, workload, key, worst, totals)
             subject = f"{workload} without {domain} {worst}" if domain_counts else f"{workload} without one {domain}"
             if total - lost >= need > total - lost - unknown:  # it depends on where the others are
                 yield _inconclusive(workload, subject, counts, key)
@@ -370,32 +358,21 @@ def _inconclusive(workload: Workload, subject: str, counts: Counter[str], key: s
     return Finding.inconclusive(subject, reason, about=workload, name=str(workload))
 
 
-class _Needs:
-    """The number of replicas that a service requires. ``maxUnavailable`` limits drains and does not count here."""
-
-    def __init__(self, inventory: Inventory) -> None:
-        self._inventory = inventory
-        self._totals: dict[tuple[int, str], tuple[int, Counter[str]]] = {}
-        """The replicas and the ready pods by domain of all workloads of a budget."""
-
-    def of(self, workload: Workload, key: str, lost: str) -> tuple[int, str]:
-        """The number and its source. Pods of the budget's other workloads outside the ``lost`` domain count too."""
-        inventory = self._inventory
-        for budget in inventory.budgets_of(workload):
-            if (budget.get("spec") or {}).get("minAvailable") is None:
-                continue
-            if (id(budget), key) not in self._totals:
-                workloads = inventory.selected_by(budget)
-                self._totals[id(budget), key] = (
-                    sum(selected_replicas(inventory, budget, w) for w in workloads),
-                    Counter(domain for w in workloads for domain in placed(inventory, w, key).elements()),
-                )
-            expected, ready = self._totals[id(budget), key]
-            other_pods = ready - placed(inventory, workload, key)
-            least = desired_healthy(budget, expected) - (other_pods.total() - other_pods[lost])
-            if least > 1:
-                return least, f"{bound(budget)} of PodDisruptionBudget {budget['metadata']['name']}"
-        return 1, "a service needs one"
+def _need(inventory: Inventory, workload: Workload, key: str, lost: str, totals: _Totals) -> tuple[int, str]:
+    """The number of replicas that a service requires, and its source. ``maxUnavailable`` limits drains and does not
+    count here. Pods of the budget's other workloads outside the ``lost`` domain count too."""
+    for budget in inventory.budgets_of(workload):
+        if (budget.get("spec") or {}).get("minAvailable") is None:
+            continue
+        if (id(budget), key) not in totals:
+            workloads = inventory.selected_by(budget)
+            ready = Counter(domain for w in workloads for domain in placed(inventory, w, key).elements())
+            totals[id(budget), key] = sum(selected_replicas(inventory, budget, w) for w in workloads), ready
+        expected, ready = totals[id(budget), key]
+        other_pods = ready - placed(inventory, workload, key)
+        if (least := desired_healthy(budget, expected) - (other_pods.total() - other_pods[lost])) > 1:
+            return least, f"{bound(budget)} of PodDisruptionBudget {budget['metadata']['name']}"
+    return 1, "a service needs one"
 
 
 def _listed(counts: Counter[str]) -> str:

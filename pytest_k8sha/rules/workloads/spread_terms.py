@@ -12,8 +12,6 @@ from pytest_k8sha.rules.workloads.model import HOST, Object, Workload
 CONSTRAINTS = "spec.template.spec.topologySpreadConstraints"
 ANTI_AFFINITY = "spec.template.spec.affinity.podAntiAffinity"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-
-
 _NAME = "kubernetes.io/metadata.name"
 
 

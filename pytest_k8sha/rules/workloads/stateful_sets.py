@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import container_statuses
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready, require
@@ -37,10 +38,8 @@ def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
 
 def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterator[Finding]:
     """Evaluates the health of each StatefulSet. ``claims`` are all PersistentVolumeClaims."""
-    phases = {
-        (c["metadata"].get("namespace", ""), c["metadata"]["name"]): (c.get("status") or {}).get("phase", "")
-        for c in claims
-    }
+    statuses = {(c["metadata"].get("namespace", ""), c["metadata"]["name"]): c.get("status") or {} for c in claims}
+    phases = {key: status.get("phase", "") for key, status in statuses.items()}
     for workload in inventory.workloads:
         if workload.kind != "StatefulSet" or workload.derived:
             continue
@@ -48,14 +47,11 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
             yield Finding.skipped(workload, "it is scaled to 0", code="scaled-to-zero")
             continue
         problems = [*_pods(inventory, workload), *_claims(workload, phases)]
-        yield Finding.that(
-            not problems,
-            workload,
-            "; ".join(text for _, text in problems) or f"{workload.replicas} pods are ready",
-            rule=f"all pods are ready, no container was restarted more than {RESTARTS} times, and every claim is bound",
-            remedy="read the events of the pod or claim that is named, and the log of the container's last run",
-            code=code_of("unhealthy", (code for code, _ in problems)),
-        )
+        observation = "; ".join(text for _, text in problems) or f"{workload.replicas} pods are ready"
+        rule = f"all pods are ready, no container was restarted more than {RESTARTS} times, and every claim is bound"
+        remedy = "read the events of the pod or claim that is named, and the log of the container's last run"
+        code = code_of("unhealthy", (code for code, _ in problems))
+        yield Finding.that(not problems, workload, observation, rule=rule, remedy=remedy, code=code)
 
 
 def _pods(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]:
@@ -64,9 +60,8 @@ def _pods(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]
     if ready < workload.replicas:
         yield "pods-not-ready", f"{ready} of {workload.replicas} pods are ready"
     for pod in pods:
-        for container in (pod.get("status") or {}).get("containerStatuses") or []:
-            restarts = int(container.get("restartCount") or 0)
-            if restarts > RESTARTS:
+        for container in container_statuses(pod):
+            if (restarts := int(container.get("restartCount") or 0)) > RESTARTS:
                 text = f"{container['name']} of {pod['metadata']['name']} was restarted {restarts} times"
                 yield "frequent-restarts", text
 
@@ -77,6 +72,5 @@ def _claims(workload: Workload, phases: Mapping[tuple[str, str], str]) -> Iterat
     for template in workload.spec.get("volumeClaimTemplates") or []:
         for number in range(first, first + workload.replicas):
             name = f"{template['metadata']['name']}-{workload.name}-{number}"
-            phase = phases.get((workload.namespace, name), "missing")
-            if phase != "Bound":
+            if (phase := phases.get((workload.namespace, name), "missing")) != "Bound":
                 yield "claim-not-bound", f"claim {name} is {phase}"

@@ -78,8 +78,7 @@ def _claims(inventory: Inventory, workload: Workload) -> Iterator[Obstacle]:
         elif "ReadWriteOncePod" in modes:
             yield Obstacle("volume", f"no second pod can mount claim {name} (ReadWriteOncePod)", remedy)
         elif modes == {"ReadWriteOnce"} and not _shares_node(inventory, workload, claim):
-            reason = f"a pod on another node cannot mount claim {name} (ReadWriteOnce)"
-            yield Obstacle("volume", reason, remedy)
+            yield Obstacle("volume", f"a pod on another node cannot mount claim {name} (ReadWriteOnce)", remedy)
 
 
 def _shares_node(inventory: Inventory, workload: Workload, claim: Object) -> bool:

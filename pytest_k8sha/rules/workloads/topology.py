@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 
 from pytest_k8sha.clusters.kube.label_index import SelectorIndex
-from pytest_k8sha.clusters.kube.objects import is_being_deleted
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_terminated, labels_of, value_at
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import node_affinity, node_lifecycle
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
-from pytest_k8sha.rules.workloads.objects import is_terminated, labels_of, value_at
 from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, Term, terms_of
 from pytest_k8sha.rules.workloads.taints import admits
 
@@ -117,18 +117,15 @@ class Topology:
 
     def _groups(self, keys: tuple[str, ...], sets: tuple[frozenset[str], ...]) -> dict[Hashable, list[str]]:
         """The names of the nodes, grouped by their values of the ``keys`` and by the ``sets`` that they are in."""
-        groups: dict[Hashable, list[str]] = {}
         labels = [self.inventory.domains_by_node(key) for key in keys if key != HOST]
-        for name in (node["metadata"]["name"] for node in self.nodes):
-            groups.setdefault((*(each.get(name) for each in labels), *(name in s for s in sets)), []).append(name)
-        return groups
+        names = (node["metadata"]["name"] for node in self.nodes)
+        return grouped(((*(each.get(name) for each in labels), *(name in s for s in sets)), name) for name in names)
 
     @cached_property
     def _anti_affinity(self) -> SelectorIndex[tuple[Object, Object]]:
         pods, path = self.inventory.pods, f"spec.affinity.podAntiAffinity.{REQUIRED}"
-        return SelectorIndex(
-            (term.get("labelSelector"), (pod, term)) for pod in pods for term in value_at(pod, path) or ()
-        )
+        terms = ((pod, term) for pod in pods for term in value_at(pod, path) or ())
+        return SelectorIndex((term.get("labelSelector"), (pod, term)) for pod, term in terms)
 
     def other_pods(self, workload: Workload) -> list[Object]:
         """The pods of others that its required terms count, whose anti-affinity selects it, or with its host ports."""

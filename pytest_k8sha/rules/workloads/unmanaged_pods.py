@@ -14,8 +14,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 NO_SERVICE = frozenset({"Job", "Node"})
-"""Controllers whose pods do not serve requests: a Job's pods run to completion, and a static pod belongs to its
-node."""
+"""Controllers whose pods serve no requests: a Job's pods run to completion, and a static pod belongs to its node."""
 
 
 def runs_to_completion(pod: Object) -> bool:

@@ -188,15 +188,12 @@ def _rolling(inventory: Inventory, topology: Topology, workload: Workload, allow
     elif unavailable:
         remedy = f"{obstacle.remedy} to make room for an extra pod; until then set {path}.maxUnavailable: 1"
     else:
-        remedy = (
-            f"stop an old pod first ({path}.maxUnavailable: 1, maxSurge: 0), which leaves {replicas - 1} serving "
-            f"during an update; or {obstacle.remedy}"
-        )
+        remedy = f"stop an old pod first ({path}.maxUnavailable: 1, maxSurge: 0), which leaves {replicas - 1} serving "
+        remedy += f"during an update; or {obstacle.remedy}"
     if unavailable:
         return replace(result, remedy=f"{remedy} (not 0, as {obstacle.reason})", location=Location(path))
-    observation = (
-        f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready, and {obstacle.reason}"
-    )
+    observation = f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready"
+    observation += f", and {obstacle.reason}"
     if not obstacle.certain:
         return Finding.inconclusive(workload, observation)
     rule = "an update can finish: an old pod may stop first, or an additional pod can start"
@@ -212,12 +209,8 @@ def _stateful_rollout(workload: Workload) -> Finding:
     if strategy.get("type") == "OnDelete":
         return Finding.skipped(workload, "updateStrategy OnDelete: pods are updated only when an operator deletes them")
     remedy = "set spec.updateStrategy.rollingUpdate.maxUnavailable: 1"
-    return Finding.that(
-        workload.replicas - unavailable >= 1,
-        workload,
-        f"an update stops {unavailable} of {workload.replicas} replicas at a time",
-        rule=_RULE,
-        remedy=remedy if workload.replicas > 1 else shared_claims.qualified(workload, "set spec.replicas: 2 or more"),
-        field="spec.replicas",
-        code="max-unavailable-too-high",
-    )
+    if workload.replicas <= 1:
+        remedy = shared_claims.qualified(workload, "set spec.replicas: 2 or more")
+    text, code = f"an update stops {unavailable} of {workload.replicas} replicas at a time", "max-unavailable-too-high"
+    is_available = workload.replicas - unavailable >= 1
+    return Finding.that(is_available, workload, text, rule=_RULE, remedy=remedy, field="spec.replicas", code=code)

@@ -87,8 +87,7 @@ def _port(hook: Hook) -> Iterator[Finding]:
     spec, number = hook.service.get("spec"), hook.webhook["clientConfig"]["service"].get("port", 443)
     if not spec or spec.get("type") == "ExternalName":
         return
-    port = next((p for p in spec.get("ports") or [] if p["port"] == number), None)
-    if port is None:
+    if (port := next((p for p in spec.get("ports") or [] if p["port"] == number), None)) is None:
         observation = f"its Service has no port {number}, so every request that it matches is rejected"
         yield _failed(hook, "missing-port", observation, "set clientConfig.service.port to a port of the Service")
     elif isinstance(target := port.get("targetPort"), str) and hook.pods:
@@ -141,18 +140,14 @@ def _cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
                 paths.extend([*path, service] for service in following)
                 continue
             chain = ", whose webhook must admit the pods of ".join([*path, hook.place])
-            observation = (
-                f"dependency cycle: it must admit the pods of {chain}; if all are down, none of them can start"
-            )
+            text = f"dependency cycle: it must admit the pods of {chain}; if all are down, none of them can start"
             if certainty is None:
-                yield Finding.inconclusive(hook, f"unless its matchConditions exclude them, a {observation}")
+                yield Finding.inconclusive(hook, f"unless its matchConditions exclude them, a {text}")
                 return
             namespace = servers[path[0]].home["metadata"]["name"]
-            remedy = (
-                f"add {namespace} to a namespaceSelector with {NAME_LABEL} NotIn, in one webhook of the cycle that the "
-                "excluded pods can run without"
-            )
-            yield _failed(hook, "dependency-cycle", observation, remedy)
+            remedy = f"add {namespace} to a namespaceSelector with {NAME_LABEL} NotIn, in one webhook of the cycle "
+            remedy += "that the excluded pods can run without"
+            yield _failed(hook, "dependency-cycle", text, remedy)
             return
 
 
@@ -196,10 +191,9 @@ def _lease_timeout(hook: Hook, state: ClusterState) -> Iterator[Finding]:
     """A webhook that fails open delays each request by its timeout while it hangs."""
     election = next(admission_requests.to_renew_leases(state.namespaces))
     if hook.timeout >= RENEW_DEADLINE and election.matched_by(hook.webhook):
-        observation = (
-            f"it fails open, but only after {hook.timeout} s, and it matches {election}: while it hangs, the "
-            f"controller manager and the scheduler cannot renew their leases within {RENEW_DEADLINE} s and exit"
-        )
+        effect = f"the controller manager and the scheduler cannot renew their leases within {RENEW_DEADLINE} s"
+        cause = f"it fails open, but only after {hook.timeout} s, and it matches {election}"
+        observation = f"{cause}: while it hangs, {effect} and exit"
         remedy = f"exclude kube-system with a namespaceSelector ({NAME_LABEL} NotIn), or remove leases from its rules"
         yield _failed(hook, "timeout-exceeds-lease-deadline", observation, remedy)
 
@@ -218,10 +212,9 @@ def _total_timeout(selected: Sequence[Hook], state: ClusterState) -> Iterator[Fi
         if slowest and _delay(called) >= REQUEST_DEADLINE and str(slowest) not in reported:
             reported.add(str(slowest))
             timeouts = ", ".join(f"{hook.webhook['name']} {hook.timeout} s" for hook in called)
-            observation = (
-                f"the timeouts of the fail-open webhooks for {request} add up to {_delay(called)} s ({timeouts}): if "
-                f"they are unreachable, the request exceeds the API server's deadline of {REQUEST_DEADLINE} s and fails"
-            )
+            cause = f"the timeouts of the fail-open webhooks for {request} add up to {_delay(called)} s ({timeouts})"
+            effect = f"the request exceeds the API server's deadline of {REQUEST_DEADLINE} s and fails"
+            observation = f"{cause}: if they are unreachable, {effect}"
             remedy = f"lower timeoutSeconds until the sum is well below {REQUEST_DEADLINE} s, or narrow the selectors"
             yield _failed(slowest, "timeouts-exceed-request-deadline", observation, remedy)
 

@@ -114,13 +114,9 @@ class Hook:
 
 def read(cluster: Cluster, namespaces: Iterable[str] = ()) -> list[Hook]:
     """Reads the webhooks whose Service is in the given namespaces, or else in any that the provider does not manage.
-    Omits webhooks that are called by URL.
-
-    Raises `NotEvaluated` if there is none.
-    """
+    Omits webhooks that are called by URL. Raises `NotEvaluated` if there is none."""
     chosen = set(namespaces)
-    hooks = [hook for hook in read_all(cluster) if is_selected(hook, chosen)]
-    if not hooks:
+    if not (hooks := [hook for hook in read_all(cluster) if is_selected(hook, chosen)]):
         raise NotEvaluated("no admission webhook is backed by a Service")
     return hooks
 
@@ -175,14 +171,11 @@ def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
 
 def _replicas(hook: Hook) -> Finding:
     nodes = {pod["spec"].get("nodeName", "") for pod in hook.ready}
-    return Finding.that(
-        len(nodes) >= 2,
-        hook,
-        f"failurePolicy Fail, and it is served by {len(hook.ready)} ready pods on {len(nodes)} nodes",
-        rule="a webhook that fails closed has two ready pods or more, on two nodes",
-        remedy="run two replicas on two nodes, or set failurePolicy: Ignore where that is safe",
-        code="single-node" if nodes else "no-ready-endpoints",
-    )
+    text = f"failurePolicy Fail, and it is served by {len(hook.ready)} ready pods on {len(nodes)} nodes"
+    rule = "a webhook that fails closed has two ready pods or more, on two nodes"
+    remedy = "run two replicas on two nodes, or set failurePolicy: Ignore where that is safe"
+    code = "single-node" if nodes else "no-ready-endpoints"
+    return Finding.that(len(nodes) >= 2, hook, text, rule=rule, remedy=remedy, code=code)
 
 
 def _own_pods(hook: Hook) -> Finding:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -149,7 +149,7 @@ class Workload:
     def host_ports(self) -> list[int]:
         """The ports of the node that each of its pods occupies."""
         key = "containerPort" if self.pod.get("hostNetwork") else "hostPort"
-        return [port[key] for c in long_running(self.pod) for port in c.get("ports") or [] if port.get(key)]
+        return [port[key] for port in ports_of(long_running(self.pod)) if port.get(key)]
 
     @property
     def _template(self) -> Object:
@@ -160,6 +160,10 @@ def long_running(pod_spec: Mapping[str, Any]) -> list[Object]:
     """The containers and the native sidecars of a pod spec."""
     sidecars = [c for c in pod_spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"]
     return [*(pod_spec.get("containers") or []), *sidecars]
+
+
+def ports_of(containers: Iterable[Mapping[str, Any]]) -> list[Object]:
+    return [port for container in containers for port in container.get("ports") or []]
 
 
 def role_of(pod: Mapping[str, Any]) -> str:

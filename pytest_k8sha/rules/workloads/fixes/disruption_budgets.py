@@ -102,8 +102,7 @@ def _deduplicate(inventory: Inventory, workload: Workload) -> Fix | None:
 
 def adjust(inventory: Inventory, budget: Object) -> Fix | None:
     """The fix of a budget that allows no eviction or all of them, for a workload that can spare a replica."""
-    workload = sole_workload(inventory, budget)
-    if workload is None:
+    if (workload := sole_workload(inventory, budget)) is None:
         return None
     replicas = selected_replicas(inventory, budget, workload)
     stay = desired_healthy(budget, replicas)

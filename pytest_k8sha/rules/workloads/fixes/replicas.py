@@ -48,8 +48,7 @@ def _budget_changes(planner: Planner, workload: Workload) -> tuple[Change, ...] 
     if not budgets:
         if inventory.wanted(workload) > 1:
             return ()  # the missing budget is a finding with its own fix
-        cover = disruption_budgets.cover(planner, workload)
-        return cover.changes if cover else None
+        return cover.changes if (cover := disruption_budgets.cover(planner, workload)) else None
     if disruption_budgets.sole_workload(inventory, budgets[0]) is None:
         return None
     # With minAvailable: 2, the loss of one of only two nodes or zones would leave too few.

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.rules.workloads import singletons, surge
+from pytest_k8sha.rules.workloads import pod_resources, singletons, surge
 from pytest_k8sha.rules.workloads.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.container_fields import field_path
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
@@ -83,11 +83,9 @@ def _declares_quota_resources(planner: Planner, workload: Workload) -> bool:
     for name in limited & {"cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"}:
         part, _, resource = name.rpartition(".")
         parts, defaults = {part or "requests", "limits"}, planner.inventory.defaults(workload.namespace)
-        if any(resource in defaults[key] for key in parts):
-            continue
-        for container in (*workload.containers, *(workload.pod.get("initContainers") or [])):
-            if not any(value_at(container, f"resources.{key}.{resource}") for key in parts):
-                return False
+        containers = [] if any(resource in defaults[key] for key in parts) else pod_resources.containers(workload.pod)
+        if not all(any(value_at(c, f"resources.{key}.{resource}") for key in parts) for c in containers):
+            return False
     return quotas is not None
 
 

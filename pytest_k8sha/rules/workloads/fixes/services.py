@@ -14,7 +14,7 @@ from pytest_k8sha.rules.workloads.fixes import disruption_budgets
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, replacing
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.objects import owner_of, subject
-from pytest_k8sha.rules.workloads.workload import long_running
+from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -38,10 +38,6 @@ def _pod_selector(inventory: Inventory, workload: Workload) -> Object | None:
     return labels if labels and disruption_budgets.selects_only(inventory, {"matchLabels": labels}, workload) else None
 
 
-def _ports(workload: Workload) -> list[Object]:
-    return [port for container in long_running(workload.pod) for port in container.get("ports") or []]
-
-
 def fix_headless(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-STS-001. A Service with a cluster IP stays, because clients may use that address."""
     inventory, workload = planner.inventory, planner.workload(result)
@@ -50,7 +46,8 @@ def fix_headless(planner: Planner, result: Finding) -> Fix | None:
     name, namespace = workload.spec["serviceName"], workload.namespace
     if sum(other.spec.get("serviceName") == name for other in inventory.indexes.workloads[namespace]) > 1:
         return None
-    numbers = {(port["containerPort"], port.get("protocol", "TCP")): port.get("name") for port in _ports(workload)}
+    declared = ports_of(long_running(workload.pod))
+    numbers = {(port["containerPort"], port.get("protocol", "TCP")): port.get("name") for port in declared}
     ports = [
         {"name": port_name or f"{protocol.lower()}-{number}", "port": number, "protocol": protocol}
         for (number, protocol), port_name in numbers.items()
@@ -81,7 +78,7 @@ def _select(inventory: Inventory, workload: Workload, service: Object) -> Fix | 
     spec, selector = service["spec"], _pod_selector(inventory, workload)
     if not selector or {*spec["selector"]} != {*selector} or inventory.services_of(workload):
         return None
-    declared = {value for port in _ports(workload) for value in (port["containerPort"], port.get("name"))}
+    declared = {value for p in ports_of(long_running(workload.pod)) for value in (p["containerPort"], p.get("name"))}
     if spec.get("type") != "ClusterIP" or not {port.get("targetPort") for port in spec.get("ports") or []} <= declared:
         return None
     if not _can_serve(inventory, workload, {**service, "spec": {**spec, "selector": selector}}):
@@ -92,7 +89,7 @@ def _select(inventory: Inventory, workload: Workload, service: Object) -> Fix | 
 
 def _target_port(inventory: Inventory, workload: Workload, service: Object) -> Fix | None:
     """Only if the Service and its pods have one port each."""
-    spec, ports = service["spec"], _ports(workload)
+    spec, ports = service["spec"], ports_of(long_running(workload.pod))
     if not len(spec["ports"]) == len(ports) == 1 or spec["ports"][0].get("protocol") != ports[0].get("protocol"):
         return None
     if not disruption_budgets.selects_only(inventory, {"matchLabels": spec["selector"]}, workload):

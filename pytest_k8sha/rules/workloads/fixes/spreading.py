@@ -25,16 +25,8 @@ REVISION = "pod-template-hash"
 SINCE = 27
 """The minor version of Kubernetes in which both nodeTaintsPolicy and matchLabelKeys are enabled by default."""
 
-CODES = frozenset(
-    {
-        "missing-spread-constraint",
-        "spread-not-enforced",
-        "spread-selector-mismatch",
-        "spread-counts-old-pods",
-        "node-taints-ignored",
-        "replicas-colocated",
-    }
-)
+CODES = frozenset({"missing-spread-constraint", "spread-not-enforced", "spread-selector-mismatch"})
+CODES |= {"spread-counts-old-pods", "node-taints-ignored", "replicas-colocated"}
 """The causes that the fix resolves."""
 
 

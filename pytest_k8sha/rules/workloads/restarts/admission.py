@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ApiError, Inconclusive
-from pytest_k8sha.rules.workloads import admission_requests, pod_quotas
+from pytest_k8sha.rules.workloads import admission_requests, match_conditions, pod_quotas
 from pytest_k8sha.rules.workloads.objects import Object, age, labels_of, newest, value_at
-from pytest_k8sha.rules.workloads.restarts import pod_security, policies, resource_bounds
+from pytest_k8sha.rules.workloads.restarts import pod_security, resource_bounds
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -29,14 +29,13 @@ LABEL_DELAY = 60
 _DENIER = re.compile(rf"""({POLICY}|webhook) ['"]([^'"]+)['"].*? denied (?:the )?request:? ?(.*)""", re.DOTALL)
 _WITHHELD = "its message is not recorded, because it can quote secret values"
 _READS_USER = re.compile(r"\b(userInfo|authorizer)\b")
+_ANY = [{"apiGroups": ["*"], "operations": ["*"], "resources": ["*"]}]
 
 
 @dataclass
 class Admission:
-    """The admission control of a cluster with version 1.``minor``.
-
-    ``dry_run`` submits a pod without storing it; it is None if the impact ceiling does not allow that.
-    """
+    """The admission control of a cluster with version 1.``minor``. ``dry_run`` submits a pod without storing it; it is
+    None if the impact ceiling does not allow that."""
 
     lookup: Lookup
     minor: int
@@ -63,31 +62,31 @@ class Admission:
     def configured(self, pod: NextPod) -> Iterator[Finding]:
         """Check ValidatingAdmissionPolicies and validating webhooks. Those that cannot be evaluated are named."""
         request = self._request(pod)
-        enforced = policies.bound(self.lookup, POLICY, request, self.relaxed)
-        bound = {f"{POLICY} {policy['metadata']['name']}": policy for policy in enforced}
+        enforced = bound(self.lookup, POLICY, request, self.relaxed)
+        policies = {f"{POLICY} {policy['metadata']['name']}": policy for policy in enforced}
         webhooks = self._webhooks("Validating", request)
         if self.dry_run and not self.is_copy:  # an injector can reject a pod too
             webhooks += self._webhooks("Mutating", request)
-        denials = {name: policies.denial(policy, request) for name, policy in bound.items()} | dict.fromkeys(webhooks)
+        denials = {name: denial(policy, request) for name, policy in policies.items()} | dict.fromkeys(webhooks)
         # A dry run is not sent by the pod's controller, so it cannot decide policies that depend on the user.
-        by_user = {name for name, policy in bound.items() if _READS_USER.search(str(policy["spec"]))}
+        by_user = {name for name, policy in policies.items() if _READS_USER.search(str(policy["spec"]))}
         answer = self._server_denial(pod) if denials else None
         if answer == "":
             denials |= dict.fromkeys(denials.keys() - by_user, "")
         elif (match := _DENIER.search(answer or "")) and f"{match[1]} {match[2]}" not in by_user:
             name = f"{match[1]} {match[2]}"
-            fixed = map(policies.message, value_at(bound.get(name), "spec.validations") or ())
+            fixed = map(message, value_at(policies.get(name), "spec.validations") or ())
             denials[name] = next((text for text in fixed if text == match[3].strip()), denials.get(name) or _WITHHELD)
         if self.is_copy:
-            redacted = bound.keys() & {f"{POLICY} {name}" for name in self.relaxed}
+            redacted = policies.keys() & {f"{POLICY} {name}" for name in self.relaxed}
             denials |= dict.fromkeys([*redacted, *webhooks])
-        for name, message in denials.items():
-            if message:
-                code, observation = f"denied:{name.replace(' ', '/')}", f"{name} denies a new pod: {message}"
-                command = _message_command(pod) if message == _WITHHELD else ""
+        for name, reason in denials.items():
+            if reason:
+                code, observation = f"denied:{name.replace(' ', '/')}", f"{name} denies a new pod: {reason}"
+                command = _message_command(pod) if reason == _WITHHELD else ""
                 result = pod.failed(code, observation, "", f"make the pod template comply with {name}{command}")
                 yield self._unless_mutated(pod, result)
-        if undecided := sorted(name for name, message in denials.items() if message is None):
+        if undecided := sorted(name for name, reason in denials.items() if reason is None):
             yield pod.skipped(f"cannot evaluate {', '.join(undecided)}; {self.hint}")
         elif not any(denials.values()):
             names = ", ".join(denials)
@@ -96,8 +95,8 @@ class Admission:
     def mutators(self, pod: NextPod) -> list[str]:
         """The webhooks and policies that may change the pod."""
         request = self._request(pod)
-        bound = policies.bound(self.lookup, "MutatingAdmissionPolicy", request)
-        return [*self._webhooks("Mutating", request), *(policy["metadata"]["name"] for policy in bound)]
+        policies = bound(self.lookup, "MutatingAdmissionPolicy", request)
+        return [*self._webhooks("Mutating", request), *(policy["metadata"]["name"] for policy in policies)]
 
     def admitted_spec(self, pod: NextPod) -> Object | None:
         """The spec that mutating admission produces today; None if no dry run shows it."""
@@ -137,10 +136,10 @@ class Admission:
 
     def _unless_mutated(self, pod: NextPod, result: Finding) -> Finding:
         """Without a pod of the current template, it is unknown whether mutating admission corrects a violation."""
-        if pod.sample or not result.is_failed or _reports_rejection(pod):
+        conditions = (pod.workload.obj.get("status") or {}).get("conditions") or ()
+        if pod.sample or not result.is_failed or any(c.get("reason") == "FailedCreate" for c in conditions):
             return result
-        mutators = self.mutators(pod)
-        if not mutators or (not self.is_copy and self._server_denial(pod)):
+        if not (mutators := self.mutators(pod)) or (not self.is_copy and self._server_denial(pod)):
             return result
         return pod.unknown(f"unless {' or '.join(mutators)} changes the pod, {result.seen}; {self.hint}")
 
@@ -201,11 +200,6 @@ def _message_command(pod: NextPod) -> str:
     return f"; to read the message, run `{source} | kubectl create --dry-run=server -f -`"
 
 
-def _reports_rejection(pod: NextPod) -> bool:
-    conditions = (pod.workload.obj.get("status") or {}).get("conditions") or ()
-    return any(condition.get("reason") == "FailedCreate" for condition in conditions)
-
-
 def _created_under_label(pod: Object, namespace: Object) -> bool:
     entries = namespace["metadata"].get("managedFields") or ()
     ages = [age(entry["time"]) for entry in entries if "time" in entry and ENFORCE in str(entry.get("fieldsV1"))]
@@ -220,3 +214,48 @@ def _submitted(pod: NextPod, *, mutated: bool) -> Object:
     claims = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in pod.claim_templates]
     spec["volumes"] = list({volume["name"]: volume for volume in (*claims, *(spec.get("volumes") or ()))}.values())
     return pod.manifest({"metadata": {**(source.get("metadata") or {}), "labels": labels_of(pod.pod)}}, spec)
+
+
+def bound(lookup: Lookup, kind: str, request: Request, relaxed: Collection[str] = ()) -> Iterator[Object]:
+    """The policies of a kind that a binding enforces for the request. Warnings and audits do not count, except
+    for the ``relaxed`` policies, which deny in the source of a copy."""
+    for binding in lookup.by_name(f"{kind}Binding").values():
+        spec = binding["spec"]
+        enforced = "Deny" in spec.get("validationActions", ["Deny"]) or spec["policyName"] in relaxed
+        policy = lookup.find(kind, spec["policyName"]) if enforced else None
+        selections = (policy["spec"].get("matchConstraints"), spec.get("matchResources")) if policy else ()
+        if policy and all(_matches(resources or {}, request) for resources in selections):
+            yield policy
+
+
+def denial(policy: Object, request: Request) -> str | None:
+    """The message with which a bound policy denies the request: empty if it admits it, None if that is unknown. Only
+    the subset of CEL that `match_conditions` supports is evaluated."""
+    spec = policy["spec"]
+    variables = {**request.variables(), "namespaceObject": request.namespace}
+    variables = match_conditions.bind(spec.get("variables") or (), variables)
+
+    def results(field: str) -> list[bool | None]:
+        return [match_conditions.evaluate(rule["expression"], variables) for rule in spec.get(field) or ()]
+
+    applies, valid = match_conditions.all_of(results("matchConditions")), results("validations")
+    if spec.get("paramKind"):  # the binding decides what happens if the parameters are missing
+        return None
+    if applies is False or all(valid):
+        return ""
+    if applies and False in valid:
+        return message(spec["validations"][valid.index(False)])
+    return None
+
+
+def message(validation: Object) -> str:
+    """The fixed message of a validation. Unlike a ``messageExpression``, it cannot quote the pod."""
+    return str(validation.get("message") or f"failed expression: {validation['expression'].strip()}").strip()
+
+
+def _matches(resources: Object, request: Request) -> bool:
+    def unnamed(rules: list[Object]) -> list[Object]:
+        return [rule for rule in rules if not rule.get("resourceNames")]
+
+    included = request.matched_by({**resources, "rules": unnamed(resources.get("resourceRules") or _ANY)})
+    return bool(included) and not request.matched_by({"rules": unnamed(resources.get("excludeResourceRules") or [])})

@@ -112,7 +112,9 @@ class ColdStart:
             address = value_at(volume, "nfs.server") or value_at(volume, "csi.volumeAttributes.server")
             if server := self._server(address):
                 yield server, _Need(_MOUNTS)
-        if _resolves_services(spec) and not _is_dns(pod):
+        policy = spec.get("dnsPolicy", "ClusterFirst")
+        uses_dns = policy == "ClusterFirstWithHostNet" or (policy == "ClusterFirst" and not spec.get("hostNetwork"))
+        if uses_dns and _SERVICE_ADDRESS.search(_settings(spec)) and not _is_dns(pod):
             yield DNS, _Need("resolves a Service name with")
 
     def _server(self, address: str | None) -> str:
@@ -136,12 +138,6 @@ def _is_dns(pod: Object) -> bool:
 
 def _settings(spec: Object) -> str:
     return str([container.get(field) for container in containers(spec) for field in ("command", "args", "env")])
-
-
-def _resolves_services(spec: Object) -> bool:
-    policy = spec.get("dnsPolicy", "ClusterFirst")
-    uses_cluster_dns = policy == "ClusterFirstWithHostNet" or (policy == "ClusterFirst" and not spec.get("hostNetwork"))
-    return uses_cluster_dns and bool(_SERVICE_ADDRESS.search(_settings(spec)))
 
 
 def _cycle(graph: Mapping[str, Mapping[str, _Need]], start: str) -> list[tuple[str, str]]:

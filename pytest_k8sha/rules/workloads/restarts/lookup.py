@@ -11,14 +11,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
 
 _GROUPS = {
-    "CSIDriver": "storage.k8s.io",
-    "CSINode": "storage.k8s.io",
+    **dict.fromkeys(["CSIDriver", "CSINode", "StorageClass"], "storage.k8s.io"),
+    **dict.fromkeys(["ResourceClaim", "ResourceClaimTemplate"], "resource.k8s.io"),
     "PriorityClass": "scheduling.k8s.io",
-    "ResourceClaim": "resource.k8s.io",
-    "ResourceClaimTemplate": "resource.k8s.io",
     "RuntimeClass": "node.k8s.io",
     "SecretProviderClass": "secrets-store.csi.x-k8s.io",
-    "StorageClass": "storage.k8s.io",
 }
 
 

@@ -25,11 +25,8 @@ _POD_OWNERS = {"Deployment": "ReplicaSet", "CronJob": "Job"}
 
 @dataclass
 class NextPod:
-    """The next pod of a workload.
-
-    ``sample`` is the newest pod of the current template, which shows what mutating admission adds, such as sidecars.
-    ``pods`` are the pods that have not terminated.
-    """
+    """The next pod of a workload. ``sample`` is the newest pod of the current template, which shows what mutating
+    admission adds, such as sidecars. ``pods`` are the pods that have not terminated."""
 
     workload: Workload
     template: Object

@@ -12,11 +12,10 @@ from functools import cache, cached_property, reduce
 from itertools import product
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_ready, is_terminated, labels_of, owner_of, value_at
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.rules.workloads import node_affinity, pod_resources
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.objects import is_ready, is_terminated, labels_of, owner_of, value_at
 from pytest_k8sha.rules.workloads.restarts import kubelet
 from pytest_k8sha.rules.workloads.spread_terms import required_terms
 from pytest_k8sha.rules.workloads.taints import admits
@@ -83,10 +82,8 @@ class Placement:
             if len(fitting) < 2 and fitting <= current:
                 scarce = {r for r, value in needed.items() if any(free[n][r] < value for n in candidates)}
                 requests = pod_resources.requests(spec)
-                amounts = (
-                    f"{pod_resources.show(r, requests[r])} {r}" if r in requests else r.replace("pods", "a pod slot")
-                    for r in sorted(scarce)
-                )
+                sizes = {r: f"{pod_resources.show(r, value)} {r}" for r, value in requests.items() if r in scarce}
+                amounts = (sizes.get(r) or r.replace("pods", "a pod slot") for r in sorted(scarce))
                 observation = f"a replica needs {' and '.join(amounts)}, which no other matching node has free"
                 failure = pod.failed("no-room", observation, "add a node", "lower requests that exceed the real usage")
                 if scarce <= {"cpu", "memory"} and (resizing := self._new_nodes.resizing(candidates)):
@@ -196,12 +193,8 @@ class Placement:
             return "volume-affinity", f"no matching node reaches its volumes ({selector})", remedy
         if not (names := names & self._schedulable):
             return "nodes-unavailable", "all matching nodes are cordoned or not ready", "restore or add such a node"
-        taints = {
-            taint["key"]
-            for name in names
-            for taint in value_at(self._nodes[name], "spec.taints") or ()
-            if not admits({"spec": {"taints": [taint]}}, spec.get("tolerations") or ())
-        }
+        node_taints = (taint for name in names for taint in value_at(self._nodes[name], "spec.taints") or ())
+        taints = {t["key"] for t in node_taints if not admits({"spec": {"taints": [t]}}, spec.get("tolerations") or ())}
         reason = f"all matching nodes have a taint that it does not tolerate ({', '.join(sorted(taints))})"
         return "node-taints", reason, "add a matching node without the taint, or a toleration if it may run there"
 

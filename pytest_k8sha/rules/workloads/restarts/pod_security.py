@@ -16,22 +16,15 @@ _VOLUME_FIELDS = {
     "name", "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim", "projected",
     "secret",
 }  # fmt: skip
-SYSCTLS_SINCE = {
-    "kernel.shm_rmid_forced": 0,
-    "net.ipv4.ip_local_port_range": 0,
-    "net.ipv4.ip_unprivileged_port_start": 0,
-    "net.ipv4.ping_group_range": 0,
-    "net.ipv4.tcp_syncookies": 0,
-    "net.ipv4.ip_local_reserved_ports": 27,
-    "net.ipv4.tcp_fin_timeout": 29,
-    "net.ipv4.tcp_keepalive_intvl": 29,
-    "net.ipv4.tcp_keepalive_probes": 29,
-    "net.ipv4.tcp_keepalive_time": 29,
-    "net.ipv4.tcp_rmem": 32,
-    "net.ipv4.tcp_wmem": 32,
-    "net.ipv4.tcp_notsent_lowat": 37,
-    "net.ipv4.tcp_slow_start_after_idle": 37,
+_IPV4_SYSCTLS = {
+    0: ("ip_local_port_range", "ip_unprivileged_port_start", "ping_group_range", "tcp_syncookies"),
+    27: ("ip_local_reserved_ports",),
+    29: ("tcp_fin_timeout", "tcp_keepalive_intvl", "tcp_keepalive_probes", "tcp_keepalive_time"),
+    32: ("tcp_rmem", "tcp_wmem"),
+    37: ("tcp_notsent_lowat", "tcp_slow_start_after_idle"),
 }
+SYSCTLS_SINCE = {"kernel.shm_rmid_forced": 0}
+SYSCTLS_SINCE |= {f"net.ipv4.{name}": minor for minor, names in _IPV4_SYSCTLS.items() for name in names}
 _SELINUX_TYPES_SINCE = {"": 0, "container_t": 0, "container_init_t": 0, "container_kvm_t": 0, "container_engine_t": 31}
 _HANDLERS = ("livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop")
 _PROFILES = {None, "RuntimeDefault", "Localhost"}

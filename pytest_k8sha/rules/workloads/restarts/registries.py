@@ -72,7 +72,8 @@ class Registries:
 
     def results(self, pods: Sequence[NextPod]) -> Iterator[Finding]:
         """Yield a result for each image of each workload. Each image is requested once."""
-        uses = [(pod, name, parse(name)) for pod in pods for name in _pulled_images(pod)]
+        pulled = ((pod, [c for c in containers(pod.spec) if c.get("imagePullPolicy") != "Never"]) for pod in pods)
+        uses = [(pod, name, parse(name)) for pod, each in pulled for name in sorted({c.get("image", "") for c in each})]
         images = sorted({image for _, _, image in uses if image and self._allows(image.registry)})
         answers = dict(zip(images, parallel_map(self._answer, images, workers=4), strict=True))
         for pod, name, image in uses:
@@ -154,7 +155,3 @@ class Registries:
 
 def _scheme(host: str) -> str:
     return "http" if _LOOPBACK.fullmatch(host) else "https"
-
-
-def _pulled_images(pod: NextPod) -> list[str]:
-    return sorted({c.get("image", "") for c in containers(pod.spec) if c.get("imagePullPolicy") != "Never"})

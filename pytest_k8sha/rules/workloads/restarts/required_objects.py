@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads.objects import Object, owner_of, value_at
 from pytest_k8sha.rules.workloads.pod_references import Reference, references
 
@@ -57,14 +58,11 @@ def pull_secrets(admission: Admission, pod: NextPod) -> Iterator[Finding]:
         else:  # the pod may have got it from an earlier version of the service account
             text = f"the pull secret {', '.join(sorted(extra))} of its newest pod does not exist"
             results.append(pod.unknown(f"{text}, and {mutators} may inject it again; {admission.hint}"))
-    results += [
-        pod.failed(
-            f"missing-pull-secret:{name}",
-            f"the pull secret {name} of {source} does not exist, so a node cannot pull an image that needs it",
-            f"restore Secret {pod.namespace}/{name}; if no image needs it, remove it from imagePullSecrets of {source}",
-        )
-        for name, source in sorted(sources.items())
-    ]
+    for name, source in sorted(sources.items()):
+        text = f"the pull secret {name} of {source} does not exist, so a node cannot pull an image that needs it"
+        alternative = f"if no image needs it, remove it from imagePullSecrets of {source}"
+        remedy = f"restore Secret {pod.namespace}/{name}; {alternative}"
+        results.append(pod.failed(f"missing-pull-secret:{name}", text, remedy))
     yield from results or [pod.passed("no pull secret is missing")]
 
 
@@ -86,12 +84,9 @@ def _references(pod: NextPod) -> list[Reference]:
 
 def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list[Reference]]]:
     required = _references(pod)
-    synced = {  # the Secrets Store CSI driver creates these when the pod mounts its volume
-        secret.get("secretName")
-        for kind, name, _ in required
-        if kind == "SecretProviderClass"
-        for secret in value_at(lookup.find(kind, name, pod.namespace), "spec.secretObjects") or ()
-    }
+    # The Secrets Store CSI driver creates the Secrets of these classes when the pod mounts its volume.
+    classes = (lookup.find(r.kind, r.name, pod.namespace) for r in required if r.kind == "SecretProviderClass")
+    synced = {secret.get("secretName") for obj in classes for secret in value_at(obj, "spec.secretObjects") or ()}
     yield pod.namespace, [r for r in required if r.kind == "Secret" and r.name not in synced]
     volumes = (lookup.volume_of(r.name, pod.namespace) for r in required if r.kind == _CLAIM)
     sources = (value_at(volume, "spec.csi") or {} for volume in volumes)
@@ -101,10 +96,7 @@ def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list
 
 
 def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], namespace: str) -> Iterator[Finding]:
-    keys: dict[tuple[str, str], set[str]] = {}
-    for kind, name, key in required:
-        keys.setdefault((kind, name), set()).add(key)
-    for (kind, name), needed in keys.items():
+    for (kind, name), needed in grouped(((kind, name), key) for kind, name, key in required).items():
         label = f"{kind} {name}" if namespace == pod.namespace else f"{kind} {namespace}/{name}"
         try:
             obj = lookup.find(kind, name, namespace)
@@ -114,13 +106,10 @@ def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], names
         if obj is None:
             observation = f"{label} does not exist, so a new pod cannot start"
             yield pod.failed(f"missing-object:{kind}/{name}", observation, f"restore {label} before a pod restarts")
-        elif missing := sorted(key for key in needed if Reference(kind, name, key).problem(obj)):
-            yield pod.failed(
-                f"missing-key:{kind}/{name}:{','.join(missing)}",
-                f"{label} has no key {', '.join(missing)}, so a new pod cannot start",
-                f"restore the key in {label}",
-                "refer to a key that exists",
-            )
+        elif missing := sorted({key for key in needed if Reference(kind, name, key).problem(obj)}):
+            code = f"missing-key:{kind}/{name}:{','.join(missing)}"
+            observation = f"{label} has no key {', '.join(missing)}, so a new pod cannot start"
+            yield pod.failed(code, observation, f"restore the key in {label}", "refer to a key that exists")
         elif kind == _CLAIM and obj["metadata"].get("deletionTimestamp"):
             yield pod.failed(
                 f"claim-terminating:{name}",
@@ -132,8 +121,6 @@ def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], names
                 "with the same name, labels and spec, but without the pv.kubernetes.io annotations",
             )
         elif kind == _CLAIM and value_at(obj, "status.phase") == "Lost":
-            yield pod.failed(
-                f"claim-lost:{name}",
-                f"{label} has lost its volume, so a new pod cannot mount it",
-                f"back up the data from a running pod, and restore PersistentVolume {value_at(obj, 'spec.volumeName')}",
-            )
+            volume = value_at(obj, "spec.volumeName")
+            remedy = f"back up the data from a running pod, and restore PersistentVolume {volume}"
+            yield pod.failed(f"claim-lost:{name}", f"{label} has lost its volume, so a new pod cannot mount it", remedy)
