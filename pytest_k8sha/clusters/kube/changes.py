@@ -85,7 +85,6 @@ def create(manifest: Mapping[str, Any], like: Mapping[str, Any] | None = None) -
 
 
 def delete(obj: Mapping[str, Any]) -> Change:
-    """Returns the deletion of a live object."""
     return Change("delete", *_identity(obj), managed_by=managed_by(obj))
 
 

@@ -124,7 +124,6 @@ class Client:
 
     @property
     def impersonates(self) -> bool:
-        """Whether this identity acts as another user."""
         return any(name.lower().startswith("impersonate-") for name in self._headers)
 
     @property
@@ -164,7 +163,6 @@ class Client:
         return answer
 
     def get(self, path: str, **query: Any) -> Any:
-        """GET as parsed JSON or text."""
         return self.request("GET", path, query=query or None)
 
     def answer(self, path: str, *, query: Mapping[str, Any] | None = None, timeout: float = TIMEOUT) -> Answer:
@@ -279,7 +277,6 @@ class Client:
         return self._with_credentials(who, cert_file=cert_file, key_file=key_file)
 
     def anonymous(self) -> Client:
-        """The same server without any credentials."""
         return self._with_credentials("system:anonymous")
 
     def at(self, url: str, *, server_name: str = "") -> Client:
@@ -353,7 +350,6 @@ def _in_utf8(value: str) -> str:
 
 
 def _transport(error: Exception, method: str, path: str) -> TransportError:
-    """Classifies a urllib3 or socket error as a kind of `TransportError`."""
     errors, text = urllib3.exceptions, str(error)
     cause = error.args[-1] if error.args else None
     kind = "other"

@@ -164,8 +164,7 @@ class Connector:
 
     def connection(self) -> Connection:
         """Raises `EnvironmentFailure` when the credentials cannot be used, such as a plugin that fails."""
-        problems = kubeconfig_rules.problems(self.context, self.cluster, self.user, anonymous=self.anonymous)
-        if problems:
+        if problems := kubeconfig_rules.problems(self.context, self.cluster, self.user, anonymous=self.anonymous):
             raise unusable(self.context, "; ".join(problems), "correct the kubeconfig")
         source = ContextCredentials(self.context, source_of(self.user, self.cluster))
         credential = source.credential()
@@ -214,7 +213,6 @@ class SharedConnector(Generic[T]):
 
 
 def redirected(client: ApiClient, url: str, server_name: str) -> ApiClient:
-    """Returns a client for ``url`` with the credentials of ``client``."""
     return Connection.of(client).at(url, server_name).api_client
 
 

@@ -31,8 +31,7 @@ def of(context: Context) -> Credentials:
     user: dict[str, Any] = context.config["users"][0].get("user") or {}
     if user.get("exec") and not has_own(user):
         return Credentials("command", said=f"fetched on demand by {user['exec'].get('command', 'a command')}")
-    credentials = [credential for credential in (_certificate(user), _token(user)) if credential is not None]
-    if credentials:
+    if credentials := [credential for credential in (_certificate(user), _token(user)) if credential is not None]:
         return min(credentials, key=lambda credential: float("inf") if credential.ends is None else credential.ends)
     if user.get("username"):
         return Credentials("password", said="a password does not expire")

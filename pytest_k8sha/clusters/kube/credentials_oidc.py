@@ -35,8 +35,7 @@ class IdToken:
 
     def fetch(self) -> tuple[str, float]:
         """Returns the ``Authorization`` header and the expiry of its token. Raises `EnvironmentFailure`."""
-        missing = [name for name in ("idp-issuer-url", "client-id") if not self._config.get(name)]
-        if missing:
+        if missing := [name for name in ("idp-issuer-url", "client-id") if not self._config.get(name)]:
             raise EnvironmentFailure(f"the auth-provider oidc has no {' and no '.join(missing)}")
         token = self._config.get("id-token") or ""
         ends = jwt_end(token)

@@ -28,10 +28,17 @@ CLUSTER_EXTENSION = f"{GROUP}/exec"
 
 def run(plugin: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> Credential:
     """Runs the plugin, and passes ``cluster`` as its cluster information. Raises `EnvironmentFailure`."""
-    command = str(plugin["command"])
+    command, shown = str(plugin["command"]), 0
 
     def refused(problem: str, remedy: str = "log in again, or check the plugin") -> EnvironmentFailure:
         return EnvironmentFailure(f"the plugin {command} {problem}", remedy=remedy)
+
+    def show(stderr: str) -> None:
+        """Shows what the plugin writes while it waits, such as the address of a login."""
+        nonlocal shown
+        sys.stderr.write(stderr[shown:])
+        sys.stderr.flush()
+        shown = len(stderr)
 
     mode, terminal = plugin.get("interactiveMode"), os.isatty(0)
     if mode == "Always" and not terminal:
@@ -52,7 +59,7 @@ def run(plugin: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> Credent
             whole=not interactive,
             terminal=interactive,
             check=False,
-            watch=_StderrRelay().on,
+            watch=show,
         )
     except ProgramUnavailable as error:
         raise refused(f"cannot be started ({error.problem})", hint) from error
@@ -61,18 +68,6 @@ def run(plugin: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> Credent
     if output.code:
         raise refused(f"exited with code {output.code}: {output.stderr.strip()[-500:] or 'no error output'}")
     return _parsed(output.stdout, plugin["apiVersion"], refused)
-
-
-class _StderrRelay:
-    """Shows what a plugin writes while it waits, such as the address of a login."""
-
-    def __init__(self) -> None:
-        self._length = 0
-
-    def on(self, text: str) -> None:
-        sys.stderr.write(text[self._length :])
-        sys.stderr.flush()
-        self._length = len(text)
 
 
 def _parsed(text: str, version: str, refused: Callable[[str], EnvironmentFailure]) -> Credential:
@@ -98,12 +93,6 @@ def cluster_info(cluster: Mapping[str, Any]) -> dict[str, Any]:
     if not authority and cluster.get("certificate-authority"):
         authority = b64encode(Path(cluster["certificate-authority"]).read_bytes()).decode()
     extensions = {entry.get("name"): entry.get("extension") for entry in cluster.get("extensions") or []}
-    fields = {
-        "server": cluster.get("server"),
-        "tls-server-name": cluster.get("tls-server-name"),
-        "insecure-skip-tls-verify": cluster.get("insecure-skip-tls-verify"),
-        "certificate-authority-data": authority,
-        "proxy-url": cluster.get("proxy-url"),
-        "disable-compression": cluster.get("disable-compression"),
-    }
+    names = ("server", "tls-server-name", "insecure-skip-tls-verify", "proxy-url", "disable-compression")
+    fields = {name: cluster.get(name) for name in names} | {"certificate-authority-data": authority}
     return {name: value for name, value in fields.items() if value} | {"config": extensions.get(CLUSTER_EXTENSION)}

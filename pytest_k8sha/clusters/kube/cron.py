@@ -105,11 +105,8 @@ def _field(text: str, name: str, low: int, high: int, names: dict[str, int]) -> 
         if body in {"*", "?"}:
             start, end = low, high
         else:
-            start = end = _number(first, name, names)
-            if dash:
-                end = _number(last, name, names)
-            elif slash:
-                end = high
+            start = _number(first, name, names)
+            end = _number(last, name, names) if dash else (high if slash else start)
         step = _number(step_text, name, {}) if slash else 1
         if start < low or end > high:
             raise CronError(f"the {name} {body!r} is not in the range {low} to {high}")

@@ -32,10 +32,7 @@ def list_keys(client: Client, kind: str) -> list[Object]:
 
 
 def _keep_keys(page: list[Object]) -> None:
-    page[:] = [
-        {
-            "metadata": {field: item["metadata"][field] for field in ("name", "namespace")},
-            "data": dict.fromkeys([*(item.get("data") or ()), *(item.get("binaryData") or ())], ""),
-        }
-        for item in page
-    ]
+    for index, item in enumerate(page):
+        metadata = {field: item["metadata"][field] for field in ("name", "namespace")}
+        keys = [*(item.get("data") or ()), *(item.get("binaryData") or ())]
+        page[index] = {"metadata": metadata, "data": dict.fromkeys(keys, "")}

@@ -93,10 +93,8 @@ class Discovery:
         kinds: list[Kind] = []
         for root in ("/api", "/apis"):
             answer = self._client.request("GET", root, headers={"Accept": AGGREGATED})
-            if answer.get("kind") == "APIGroupDiscoveryList":
-                kinds += self._aggregated(answer)
-            else:
-                kinds += self._legacy(root, answer)
+            is_aggregated = answer.get("kind") == "APIGroupDiscoveryList"
+            kinds += self._aggregated(answer) if is_aggregated else self._legacy(root, answer)
         return kinds
 
     @cached_property
@@ -116,18 +114,14 @@ class Discovery:
         try:
             return self._index[api_version, kind]
         except KeyError:
+            problem = f"the cluster does not offer {api_version} {kind}"
+            if elsewhere := next((k.api_version for k in self.kinds if k.kind == kind), None):
+                raise KindNotServed(problem, value=kind, remedy=f"it is served as {elsewhere}") from None
             near = [k.kind for k in self.kinds if k.api_version == api_version]
-            elsewhere = next((k.api_version for k in self.kinds if k.kind == kind), None)
-            remedy = f"it is served as {elsewhere}" if elsewhere else "install its CustomResourceDefinition"
-            raise KindNotServed(
-                f"the cluster does not offer {api_version} {kind}",
-                value=kind,
-                allowed=None if elsewhere else near or None,
-                remedy=remedy if elsewhere or not near else None,
-            ) from None
+            remedy = None if near else "install its CustomResourceDefinition"
+            raise KindNotServed(problem, value=kind, allowed=near or None, remedy=remedy) from None
 
     def by_plural(self, group: str, plural: str) -> Kind | None:
-        """The preferred version of a resource, or None."""
         return next((k for k in self.preferred if k.group == group and k.plural == plural), None)
 
     @property
@@ -141,18 +135,11 @@ class Discovery:
                 if version.get("freshness") == "Stale":
                     self.unavailable[f"{name}/{version['version']}"] = "its discovery document is marked stale"
                 for res in version.get("resources", []):
-                    yield Kind(
-                        group=name,
-                        version=version["version"],
-                        kind=res["responseKind"]["kind"] if res.get("responseKind") else "",
-                        plural=res["resource"],
-                        namespaced=res.get("scope") == "Namespaced",
-                        verbs=frozenset(res.get("verbs", [])),
-                        subresources={
-                            sub["subresource"]: frozenset(sub.get("verbs", [])) for sub in res.get("subresources", [])
-                        },
-                        short=frozenset(res.get("shortNames", [])),
-                    )
+                    kind = res["responseKind"]["kind"] if res.get("responseKind") else ""
+                    plural, namespaced = res["resource"], res.get("scope") == "Namespaced"
+                    verbs, short = frozenset(res.get("verbs", [])), frozenset(res.get("shortNames", []))
+                    subs = {sub["subresource"]: frozenset(sub.get("verbs", [])) for sub in res.get("subresources", [])}
+                    yield Kind(name, version["version"], kind, plural, namespaced, verbs, subs, short)
 
     def _legacy(self, root: str, answer: dict[str, Any]) -> Iterable[Kind]:
         if root == "/api":

@@ -43,6 +43,13 @@ _PIPELINED = 64
 """The writes that are sent at once. Their responses fit into the buffer of a socket."""
 _UNIX = "unix://"
 _QUOTA_METRIC = re.compile(rb"^etcd_server_quota_backend_bytes (\S+)$", re.MULTILINE)
+_ERROR_KINDS: dict[type[Exception], str] = {
+    ssl.SSLError: "tls",  # first: a rejected certificate is a ValueError too
+    TimeoutError: "timeout",
+    ConnectionRefusedError: "refused",
+    ValueError: "truncated",
+    ConnectionError: "reset",
+}
 
 
 @dataclass(frozen=True)
@@ -75,8 +82,6 @@ class Status:
 
 @dataclass(frozen=True)
 class Member:
-    """A member as the list of members names it."""
-
     id: str
     name: str
     learner: bool
@@ -155,24 +160,17 @@ class Etcd:
 
     def members(self, member: int, *, timeout: float = TIMEOUT) -> list[Member]:
         """The list of members as one member has it."""
-        response = self.ask(member, "/v3/cluster/member/list", timeout=timeout)
-        return [
-            Member(
-                _hex(entry.get("ID")),
-                str(entry.get("name", "")),
-                bool(entry.get("isLearner", False)),
-                tuple(entry.get("clientURLs") or ()),
-                tuple(entry.get("peerURLs") or ()),
-            )
-            for entry in response.get("members") or []
-        ]
+        members = []
+        for entry in self.ask(member, "/v3/cluster/member/list", timeout=timeout).get("members") or []:
+            name, is_learner = str(entry.get("name", "")), bool(entry.get("isLearner", False))
+            client_urls, peer_urls = tuple(entry.get("clientURLs") or ()), tuple(entry.get("peerURLs") or ())
+            members.append(Member(_hex(entry.get("ID")), name, is_learner, client_urls, peer_urls))
+        return members
 
     def alarms(self, member: int, *, timeout: float = TIMEOUT) -> list[tuple[str, str]]:
         """The raised alarms: the id of the member that raised it, and its name such as ``NOSPACE``."""
-        response = self.ask(member, "/v3/maintenance/alarm", {"action": "GET"}, timeout=timeout)
-        return [
-            (_hex(alarm.get("memberID")), str(alarm.get("alarm", "NONE"))) for alarm in response.get("alarms") or []
-        ]
+        alarms = self.ask(member, "/v3/maintenance/alarm", {"action": "GET"}, timeout=timeout).get("alarms") or []
+        return [(_hex(alarm.get("memberID")), str(alarm.get("alarm", "NONE"))) for alarm in alarms]
 
     def healthy(self, member: int, *, timeout: float = TIMEOUT) -> bool:
         """Whether the member has quorum, tested by a linearizable read of a key that need not exist."""
@@ -186,17 +184,12 @@ class Etcd:
         return base64.b64decode(pairs[0].get("value", "")) if pairs else None
 
     def values(self, member: int, prefix: str, *, timeout: float = TIMEOUT) -> dict[str, bytes]:
-        """The raw values of all keys that begin with ``prefix``, by their keys."""
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         body = {"key": _b64(prefix.encode()), "range_end": _b64(end.encode())}
-        response = self.ask(member, "/v3/kv/range", body, timeout=timeout)
-        return {
-            base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", ""))
-            for pair in response.get("kvs") or []
-        }
+        pairs = self.ask(member, "/v3/kv/range", body, timeout=timeout).get("kvs") or []
+        return {base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", "")) for pair in pairs}
 
     def revision(self, member: int, *, timeout: float = TIMEOUT) -> int:
-        """The revision of the store."""
         return int(self.ask(member, "/v3/maintenance/status", timeout=timeout).get("header", {}).get("revision", 0))
 
     def content(self, member: int, revision: int = 0, *, timeout: float = 60.0) -> dict[bytes, KeyValue]:
@@ -250,7 +243,6 @@ class Etcd:
         self.ask(member, "/v3/maintenance/alarm", body, timeout=timeout)
 
     def put(self, member: int, key: str, value: bytes, *, timeout: float = TIMEOUT) -> None:
-        """Writes one key."""
         self.ask(member, "/v3/kv/put", {"key": _b64(key.encode()), "value": _b64(value)}, timeout=timeout)
 
     def create(self, member: int, values: Mapping[str, bytes], *, timeout: float = TIMEOUT) -> bool:
@@ -269,7 +261,6 @@ class Etcd:
     # --- transport ---
 
     def ask(self, member: int, path: str, body: dict[str, Any] | None = None, *, timeout: float) -> dict[str, Any]:
-        """Sends one request to one member."""
         if path in _CHANGING or (body or {}).get("action") == "DEACTIVATE":
             self._admit_change(path)
         with self._request(member, path, body or {}, timeout) as answer:
@@ -322,8 +313,8 @@ class Etcd:
         try:
             yield
         except (OSError, http.client.HTTPException, ValueError) as error:
-            url = f"{self.urls[member]}{path}"
-            raise TransportError(_kind(error), method=method, path=url, cause=str(error)) from error
+            kind = next((kind for cause, kind in _ERROR_KINDS.items() if isinstance(error, cause)), "other")
+            raise TransportError(kind, method=method, path=f"{self.urls[member]}{path}", cause=str(error)) from error
 
     def _connection(self, url: str, timeout: float) -> http.client.HTTPConnection:
         if url.startswith(_UNIX):
@@ -333,8 +324,6 @@ class Etcd:
 
 
 class _SocketConnection(http.client.HTTPConnection):
-    """A connection to a socket of the file system."""
-
     def __init__(self, path: str, timeout: float) -> None:
         super().__init__("localhost", timeout=timeout)
         self._path = Path(path)
@@ -368,27 +357,10 @@ def _accepted(path: str, status: int, content: bytes) -> dict[str, Any]:
     return response
 
 
-def _kind(error: Exception) -> str:
-    if isinstance(error, ssl.SSLError):
-        return "tls"
-    if isinstance(error, TimeoutError):
-        return "timeout"
-    if isinstance(error, ConnectionRefusedError):
-        return "refused"
-    if isinstance(error, ValueError):
-        return "truncated"
-    return "reset" if isinstance(error, (ConnectionError, http.client.RemoteDisconnected)) else "other"
-
-
 def _key_value(pair: Mapping[str, Any]) -> KeyValue:
-    return KeyValue(
-        base64.b64decode(pair["key"]),
-        base64.b64decode(pair.get("value") or ""),
-        int(pair.get("create_revision") or 0),
-        int(pair.get("mod_revision") or 0),
-        int(pair.get("version") or 0),
-        int(pair.get("lease") or 0),
-    )
+    key, value = base64.b64decode(pair["key"]), base64.b64decode(pair.get("value") or "")
+    created, modified = int(pair.get("create_revision") or 0), int(pair.get("mod_revision") or 0)
+    return KeyValue(key, value, created, modified, int(pair.get("version") or 0), int(pair.get("lease") or 0))
 
 
 def _hex(number: object) -> str:

@@ -56,11 +56,11 @@ class ExecSession:
         try:
             self._socket.write_stdin(text)
             while True:
-                response = self._answer(until)
-                if response is not None:
+                if (response := self._answer(until)) is not None:
                     return response
                 if self._status:
-                    raise CommandEnded(self._command, exit_code(bytes(self._status), self._path), self._stderr_tail())
+                    tail = self._stderr.decode("utf-8", "replace").strip()[-1000:]
+                    raise CommandEnded(self._command, exit_code(bytes(self._status), self._path), tail)
                 if ended:
                     cause = f"{self._command} was disconnected before it responded"
                     raise TransportError("reset", method="EXEC", path=self._path, cause=cause)
@@ -82,15 +82,11 @@ class ExecSession:
         start = 0 if self._stdout.startswith(until) else self._stdout.find(b"\n" + until) + 1
         if start == 0 and not self._stdout.startswith(until):
             return None
-        end = self._stdout.find(b"\n", start)
-        if end < 0:
+        if (end := self._stdout.find(b"\n", start)) < 0:
             return None
         before, rest = bytes(self._stdout[:start]), bytes(self._stdout[start + len(until) : end])
         del self._stdout[: end + 1]
         return before, rest
-
-    def _stderr_tail(self) -> str:
-        return self._stderr.decode("utf-8", "replace").strip()[-1000:]
 
     def close(self) -> None:
         """Closes the session; the command sees the end of its input, or a closed pipe. Idempotent."""

@@ -4,22 +4,14 @@ from __future__ import annotations
 
 import http.client
 import io
-
-
-class _BytesSocket:
-    """A stand-in for the socket that `http.client` reads from."""
-
-    def __init__(self, data: bytes) -> None:
-        self._data = data
-
-    def makefile(self, *_: object) -> io.BytesIO:
-        return io.BytesIO(self._data)
+from types import SimpleNamespace
 
 
 def read(data: bytes, method: str) -> tuple[int, dict[str, str], str]:
     """Returns the status, headers (lower-case names) and body. Raises the errors of `http.client` if it is
     malformed."""
-    response = http.client.HTTPResponse(_BytesSocket(data), method=method)  # type: ignore[arg-type]
+    socket = SimpleNamespace(makefile=lambda *_: io.BytesIO(data))
+    response = http.client.HTTPResponse(socket, method=method)  # type: ignore[arg-type]
     response.begin()
     body = response.read()
     return response.status, {k.lower(): v for k, v in response.getheaders()}, body.decode("utf-8", "replace")

@@ -38,7 +38,7 @@ class Context:
 
     @property
     def server(self) -> str:
-        return str((self.config["clusters"][0].get("cluster") or {}).get("server", ""))
+        return str(self._part("clusters", "cluster").get("server", ""))
 
     def connector(self, private: Path) -> Connector:
         """Makes an ``ApiClient`` with each call; certificates and keys are put into files below ``private`` (0700).
@@ -63,11 +63,8 @@ class Context:
         if user.get("as-uid"):
             headers.append(("Impersonate-Uid", str(user["as-uid"])))
         headers += [("Impersonate-Group", str(group)) for group in user.get("as-groups") or []]
-        headers += [
-            (f"Impersonate-Extra-{quote(str(key), safe=_PLAIN)}", str(value))
-            for key, values in (user.get("as-user-extra") or {}).items()
-            for value in values or []
-        ]
+        for key, values in (user.get("as-user-extra") or {}).items():
+            headers += [(f"Impersonate-Extra-{quote(str(key), safe=_PLAIN)}", str(value)) for value in values or []]
         return headers
 
 
@@ -81,9 +78,8 @@ def paths(explicit: str | Path | None = None) -> list[Path]:
 
 def names(explicit: str | Path | None = None) -> list[str]:
     """The contexts of the kubeconfig; none where no file exists. Raises `FileProblems` for one that cannot be read."""
-    contexts = [
-        entry["name"] for path in paths(explicit) if path.is_file() for entry in _read(path).get("contexts") or []
-    ]
+    files = filter(Path.is_file, paths(explicit))
+    contexts = [entry["name"] for path in files for entry in _read(path).get("contexts") or []]
     if not contexts and not explicit and _of_pod():
         return [IN_CLUSTER]
     return list(dict.fromkeys(name for name in contexts if name))
@@ -97,8 +93,7 @@ def load(explicit: str | Path | None = None, context: str | None = None) -> Cont
     files = paths(explicit)
     contents = {path: _read(path) for path in files if path.is_file()}
     if not any(contents.values()):
-        pod = _of_pod() if not explicit and context in {None, "", IN_CLUSTER} else None
-        if pod:
+        if not explicit and context in {None, "", IN_CLUSTER} and (pod := _of_pod()):
             return pod
         contents = contents or {files[0]: _read(files[0])}  # which reports why it cannot be read
     merged: dict[str, list[dict[str, Any]]] = {section: [] for section in _SECTIONS}
@@ -111,26 +106,17 @@ def load(explicit: str | Path | None = None, context: str | None = None) -> Cont
                 if entry.get("name") not in names:  # as in kubectl, the first file that sets a value wins
                     entries.append(_resolved(entry, path.parent))
     name = context or current
-    chosen = _named(merged["contexts"], name)
-    if chosen is None:
-        raise UsageError(
-            "unknown kubeconfig context" if name else "the kubeconfig has no current context",
-            value=name or str(next(iter(contents))),
-            allowed=[c["name"] for c in merged["contexts"]],
-        )
+    if (chosen := _named(merged["contexts"], name)) is None:
+        problem = "unknown kubeconfig context" if name else "the kubeconfig has no current context"
+        allowed = [entry["name"] for entry in merged["contexts"]]
+        raise UsageError(problem, value=name or str(next(iter(contents))), allowed=allowed)
     inner = chosen.get("context") or {}
     cluster, user = _named(merged["clusters"], inner.get("cluster")), _named(merged["users"], inner.get("user"))
     if cluster is None:
         raise UsageError(f"context {name} names a cluster that is not in the kubeconfig", value=inner.get("cluster"))
-    config = {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "current-context": name,
-        "contexts": [chosen],
-        "clusters": [cluster],
-        "users": [user] if user else [{"name": inner.get("user", ""), "user": {}}],
-    }
-    return Context(name, config, anonymous=False)
+    user = user or {"name": inner.get("user", ""), "user": {}}
+    sections = {"contexts": [chosen], "clusters": [cluster], "users": [user]}
+    return Context(name, {"apiVersion": "v1", "kind": "Config", "current-context": name, **sections}, anonymous=False)
 
 
 def single_context(name: str, cluster: dict[str, Any], user: dict[str, Any], user_name: str = "") -> dict[str, Any]:

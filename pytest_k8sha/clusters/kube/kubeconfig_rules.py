@@ -51,7 +51,6 @@ _PLUGIN_FORMS: dict[str, _Form] = {
 
 
 def mistyped_fields(data: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yields each field that has the wrong type, with the expected type."""
     for section, part in (("clusters", "cluster"), ("users", "user")):
         for number, entry in enumerate(data.get(section) or []):
             inner, field = entry.get(part) or {}, f"{section}.{number}.{part}"
@@ -83,8 +82,7 @@ def _of_cluster(context: str, cluster: Mapping[str, Any]) -> Iterator[str]:
     scheme = urlsplit(cluster.get("proxy-url") or "http:").scheme
     if scheme not in _PROXIES:
         yield f"proxy-url has the scheme {scheme}, but only {', '.join(_PROXIES)} are allowed"
-    yield from _twice(cluster, "certificate-authority")
-    yield from _unreadable(cluster, "certificate-authority")
+    yield from _of_file(cluster, "certificate-authority")
     has_authority = cluster.get("certificate-authority") or cluster.get("certificate-authority-data")
     if cluster.get("insecure-skip-tls-verify") and has_authority:
         yield "insecure-skip-tls-verify cannot be combined with a certificate-authority"
@@ -96,8 +94,7 @@ def _of_user(user: Mapping[str, Any], *, anonymous: bool) -> Iterator[str]:
     has_certificate = user.get("client-certificate") or user.get("client-certificate-data")
     if has_certificate:
         for key in ("client-certificate", "client-key"):
-            yield from _twice(user, key)
-            yield from _unreadable(user, key)
+            yield from _of_file(user, key)
         if not (user.get("client-key") or user.get("client-key-data")):
             yield "client-key or client-key-data must be specified with a client certificate"
     methods = ("token", "tokenFile", "username", "exec", "auth-provider")
@@ -115,8 +112,7 @@ def _of_user(user: Mapping[str, Any], *, anonymous: bool) -> Iterator[str]:
 
 
 def _of_plugin(user: Mapping[str, Any]) -> Iterator[str]:
-    plugin = user.get("exec")
-    if not plugin:
+    if not (plugin := user.get("exec")):
         return
     version, mode = plugin.get("apiVersion"), plugin.get("interactiveMode")
     if user.get("auth-provider"):
@@ -127,13 +123,10 @@ def _of_plugin(user: Mapping[str, Any]) -> Iterator[str]:
         yield f"interactiveMode must be specified for the exec plugin as {', '.join(_MODES)}, but is {mode}"
 
 
-def _twice(entry: Mapping[str, Any], key: str) -> Iterator[str]:
-    if entry.get(key) and entry.get(f"{key}-data"):
-        yield f"{key} and {key}-data are both specified"
-
-
-def _unreadable(entry: Mapping[str, Any], key: str) -> Iterator[str]:
+def _of_file(entry: Mapping[str, Any], key: str) -> Iterator[str]:
     if entry.get(key):
+        if entry.get(f"{key}-data"):
+            yield f"{key} and {key}-data are both specified"
         try:
             Path(entry[key]).open("rb").close()
         except OSError as error:

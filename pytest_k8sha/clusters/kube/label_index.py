@@ -44,7 +44,6 @@ class LabelIndex(Generic[T]):
         self._positions = cache(lambda term: set(positions.get(term, ())))  # sets are large, and few terms are used
 
     def has_key(self, key: str) -> bool:
-        """Whether any item has the label."""
         return (key, None) in self._terms
 
     def sample(self, key: str, value: str, count: int) -> list[T]:

@@ -93,11 +93,9 @@ class Snapshot:
         return value
 
     def release(self) -> None:
-        """Drops the large results of `derived`."""
         self._large = {}
 
     def forget(self) -> None:
-        """Clears the cache."""
         with self._lock:
             self._lists.clear()
             self._derived.clear()

@@ -90,7 +90,8 @@ def _objects(
     for document, lines in documents:
         if document is None:
             continue
-        members = (document["items"] or []) if _is_list(document) else [document]
+        is_list = isinstance(document, dict) and str(document.get("kind", "")).endswith("List") and "items" in document
+        members = (document["items"] or []) if is_list else [document]
         if not isinstance(members, list):
             problems.append(FileProblem(path, line_of(lines, document, ["items"]), "items", "a list is expected"))
             continue
@@ -137,10 +138,6 @@ def _each(value: Any, replace: Callable[[re.Match[str]], str]) -> Any:
     return value
 
 
-def _is_list(document: Any) -> bool:
-    return isinstance(document, dict) and str(document.get("kind", "")).endswith("List") and "items" in document
-
-
 def files_of(paths: Iterable[Path], problems: list[FileProblem]) -> list[Path]:
     """Returns the given files and the YAML files in the given folders. Adds to ``problems``."""
     files: list[Path] = []
@@ -182,11 +179,8 @@ def _validate(
     if not isinstance(member, dict):
         return [FileProblem(path, 0, "", f"an object is expected, not {type(member).__name__}")]
     line = min((lines.get(id(member)) or {"": 0}).values())
-    problems = [
-        FileProblem(path, line, name, "is missing or not a string")
-        for name in ("apiVersion", "kind")
-        if not isinstance(member.get(name), str)
-    ]
+    missing = [name for name in ("apiVersion", "kind") if not isinstance(member.get(name), str)]
+    problems = [FileProblem(path, line, name, "is missing or not a string") for name in missing]
     problems += [
         FileProblem(path, line_of(lines, member, field), ".".join(field), message)
         for field, message in secret_problems(member)

@@ -161,10 +161,8 @@ def _is_recreated(kind: str, leading: Sequence[Mapping[str, Any]]) -> bool:
 def _has_added_subjects(obj: Mapping[str, Any]) -> bool:
     """Whether a user was added to a default binding, such as a person to ``cluster-admin``. The bindings that the API
     server creates have only system subjects."""
-    subjects = obj.get("subjects") or []
-    return any(
-        not subject["name"].startswith("system:") and subject.get("namespace") not in SYSTEM for subject in subjects
-    )
+    outsiders = (subject for subject in obj.get("subjects") or [] if not subject["name"].startswith("system:"))
+    return any(subject.get("namespace") not in SYSTEM for subject in outsiders)
 
 
 def _bare_object(obj: Mapping[str, Any]) -> bool:
@@ -213,9 +211,8 @@ def normal(obj: Mapping[str, Any]) -> Object:
     if kind == "ServiceAccount":
         # Those that the cluster generates; others belong to a user, such as the credentials of a pipeline.
         generated = tuple(f"{meta.get('name')}-{suffix}-" for suffix in ("token", "dockercfg"))
-        normalized["secrets"] = [
-            secret for secret in normalized.get("secrets") or [] if not str(secret.get("name")).startswith(generated)
-        ]
+        secrets = normalized.get("secrets") or []
+        normalized["secrets"] = [secret for secret in secrets if not str(secret.get("name")).startswith(generated)]
     bare: Object = without_empty_values(normalized)
     return bare
 

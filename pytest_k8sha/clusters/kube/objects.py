@@ -55,12 +55,10 @@ def is_ready(pod: Mapping[str, Any]) -> bool:
 
 
 def is_serving(pod: Mapping[str, Any]) -> bool:
-    """Whether a pod is ready and not being deleted."""
     return is_ready(pod) and not is_being_deleted(pod)
 
 
 def is_terminated(pod: Mapping[str, Any]) -> bool:
-    """Whether a pod is in a terminal phase."""
     return (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}
 
 
@@ -81,7 +79,6 @@ def container_states(pod: Mapping[str, Any], state: str) -> list[dict[str, Any]]
 
 
 def has_started(pod: Mapping[str, Any]) -> bool:
-    """Whether a container of the pod is running or has terminated."""
     return bool(container_states(pod, "running") or container_states(pod, "terminated"))
 
 
@@ -92,5 +89,4 @@ def waiting_reason(pod: Mapping[str, Any]) -> str:
 
 
 def restart_count(pod: Mapping[str, Any]) -> int:
-    """Returns the total number of restarts of a pod's containers."""
     return sum(status.get("restartCount", 0) for status in container_statuses(pod))

@@ -26,7 +26,7 @@ def read(body: bytes) -> dict[str, Any]:
     if not body.startswith(MAGIC):
         raise ValueError("the data is not a Kubernetes object")
     envelope = dict(_fields(body[len(MAGIC) :]))
-    kind = dict(_fields(envelope.get(_TYPE, b"")))
+    type_fields = dict(_fields(envelope.get(_TYPE, b"")))
     metadata: dict[str, Any] = {}
     labels: dict[str, str] = {}
     for number, value in _fields(envelope.get(_RAW, b"")):
@@ -38,11 +38,8 @@ def read(body: bytes) -> dict[str, Any]:
             elif field == _LABELS:
                 pair = dict(_fields(content))
                 labels[pair.get(1, b"").decode()] = pair.get(2, b"").decode()
-    return {
-        "apiVersion": kind.get(1, b"").decode(),
-        "kind": kind.get(2, b"").decode(),
-        "metadata": {**metadata, "labels": labels},
-    }
+    api_version, kind = type_fields.get(1, b"").decode(), type_fields.get(2, b"").decode()
+    return {"apiVersion": api_version, "kind": kind, "metadata": {**metadata, "labels": labels}}
 
 
 def integer(body: bytes, *path: int) -> int:

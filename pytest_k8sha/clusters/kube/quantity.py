@@ -22,7 +22,6 @@ _FACTORS = {
 
 
 def is_quantity(text: str | float) -> bool:
-    """Whether `parse` accepts the value."""
     return _FORM.fullmatch(str(text).strip()) is not None
 
 
@@ -50,12 +49,10 @@ def format_quantity(value: Fraction) -> str:
 def scaled(value: int | str | None, total: int, *, up: bool) -> int:
     """The value of an IntOrString: a number, or a percentage of ``total`` that is rounded ``up`` or down. Invalid text
     counts as 0."""
-    if value is None:
+    if not isinstance(value, str):
+        return 0 if value is None else value
+    digits = value.removesuffix("%")
+    if not value.endswith("%") or not digits.isdigit():
         return 0
-    if isinstance(value, str):
-        digits = value.removesuffix("%")
-        if not value.endswith("%") or not digits.isdigit():
-            return 0
-        share = int(digits) * total / 100
-        return math.ceil(share) if up else math.floor(share)
-    return value
+    share = int(digits) * total / 100
+    return math.ceil(share) if up else math.floor(share)

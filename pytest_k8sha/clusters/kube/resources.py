@@ -43,7 +43,6 @@ class Resource:
         return self._typed(self.client.request("GET", self.kind.path(namespace, name, subresource)))
 
     def find(self, name: str, namespace: str = "") -> Object | None:
-        """The object, or None when there is none."""
         with ApiError.suppress(404):
             return self.get(name, namespace)
         return None
@@ -61,11 +60,8 @@ class Resource:
 
         The API guarantees no order, so they are sorted by namespace and name, as etcd does."""
         items: list[Object] = []
-        query: dict[str, Any] = {
-            "limit": SMALL_PAGE if each_page else PAGE,
-            "labelSelector": labels,
-            "fieldSelector": fields,
-        }
+        limit = SMALL_PAGE if each_page else PAGE
+        query: dict[str, Any] = {"limit": limit, "labelSelector": labels, "fieldSelector": fields}
         while True:
             try:
                 answer = self.client.request("GET", self.kind.path(namespace), query=query)
@@ -80,8 +76,7 @@ class Resource:
             items += answer.get("items") or []
             query["continue"] = answer.get("metadata", {}).get("continue")
             if not query["continue"]:
-                break
-        return sorted(map(self._typed, items), key=_storage_key)
+                return sorted(map(self._typed, items), key=_storage_key)
 
     def create(self, body: Mapping[str, Any], namespace: str = "", *, dry_run: bool = False) -> Object:
         where = namespace or (body.get("metadata") or {}).get("namespace", "")

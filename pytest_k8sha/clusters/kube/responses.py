@@ -39,15 +39,11 @@ def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:
     if response.status < 400:
         return parsed
     status: dict[str, Any] = parsed if isinstance(parsed, dict) else {"message": str(parsed)[:LONGEST_MESSAGE]}
+    reason, message = status.get("reason") or response.reason or "", status.get("message", "")
     after = response.headers.get("Retry-After", "")
+    wait, details = float(after) if after.isdigit() else None, status.get("details")
     raise ApiError(
-        response.status,
-        method=method,
-        path=path,
-        reason=status.get("reason") or response.reason or "",
-        message=status.get("message", ""),
-        details=status.get("details"),
-        retry_after=float(after) if after.isdigit() else None,
+        response.status, method=method, path=path, reason=reason, message=message, details=details, retry_after=wait
     )
 
 

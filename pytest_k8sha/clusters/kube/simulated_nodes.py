@@ -27,15 +27,13 @@ def is_simulated(node: Mapping[str, Any]) -> bool:
     meta = node["metadata"]
     marks = {**(meta.get("annotations") or {}), **(meta.get("labels") or {})}
     runtime = node.get("status", {}).get("nodeInfo", {}).get("containerRuntimeVersion", "")
-    return (
-        marks.get("type") == "kwok" or runtime.startswith("kwok") or any(k.startswith("kwok.x-k8s.io/") for k in marks)
-    )
+    is_kwok = marks.get("type") == "kwok" or runtime.startswith("kwok")
+    return is_kwok or any(key.startswith("kwok.x-k8s.io/") for key in marks)
 
 
 def require_real_node(client: Requests, pod: Mapping[str, Any]) -> None:
     """Raises `NodesSimulated` if the pod is on a simulated node. A node that may not be read counts as real."""
-    name = (pod.get("spec") or {}).get("nodeName")
-    if not name:
+    if not (name := (pod.get("spec") or {}).get("nodeName")):
         return
     with ApiError.suppress(403, 404):
         if is_simulated(client.get(f"/api/v1/nodes/{name}")):

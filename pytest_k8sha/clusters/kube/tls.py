@@ -33,9 +33,8 @@ class _Socket(ssl.SSLSocket):
             if error.errno != errno.ENOTCONN:
                 raise
             # With ENOTCONN the caller would continue with the closed socket.
-            raise ConnectionResetError(
-                errno.ECONNRESET, "the peer reset the connection before the handshake"
-            ) from error
+            problem = "the peer reset the connection before the handshake"
+            raise ConnectionResetError(errno.ECONNRESET, problem) from error
 
 
 def closing(context: ssl.SSLContext) -> ssl.SSLContext:

@@ -88,7 +88,6 @@ def is_rate(text: str) -> bool:
 
 
 def rate_number(text: str) -> int:
-    """The whole number of a rate that `is_rate` accepts."""
     digits = re.search(r"[0-9]+", text)
     return int(digits[0]) if digits else 0
 

@@ -49,19 +49,14 @@ def watch(
     """
     deadline = clock.Deadline(timeout)
     path = resource.kind.path(namespace)
-    selectors = {"labelSelector": labels, "fieldSelector": fields}
+    selectors: dict[str, Any] = {"labelSelector": labels, "fieldSelector": fields}
     while not deadline.passed:
         if version is None:
             answer = resource.client.request("GET", path, query=selectors)
             version = answer["metadata"]["resourceVersion"]
             yield Event("RELISTED", answer.get("items") or [])
-        query: dict[str, Any] = {
-            **selectors,
-            "watch": "true",
-            "resourceVersion": version,
-            "allowWatchBookmarks": "true",
-            "timeoutSeconds": max(1, int(deadline.left)),
-        }
+        query = {**selectors, "watch": "true", "resourceVersion": version, "allowWatchBookmarks": "true"}
+        query["timeoutSeconds"] = max(1, int(deadline.left))
         try:
             silence = min(SILENCE, max(0.1, deadline.left))
             for line in resource.client.stream(path, query=query, timeout=silence):
