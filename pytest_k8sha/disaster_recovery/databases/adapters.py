@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack, suppress
+from operator import attrgetter
 from typing import Any
 
 from pytest_k8sha.disaster_recovery.databases.database import database_ref
@@ -24,7 +25,6 @@ def as_operator(operator: Any, error: type[Exception]) -> Any:
 
 
 def as_database(database: Any) -> Any:
-    """Returns a `Database` unchanged, and an adapter for a `System`."""
     return database if hasattr(database, "temporary_tables") else _SystemAdapter(database)
 
 
@@ -76,13 +76,8 @@ class _MemberMapAdapter(_DatabaseAdapter):
 
 
 class _PlugAdapter(_Adapter):
-    @property
-    def engine(self) -> Any:
-        return self._wrapped.sort
-
-    @property
-    def selector(self) -> Any:
-        return self._wrapped.marks
+    engine = property(attrgetter("_wrapped.sort"))
+    selector = property(attrgetter("_wrapped.marks"))
 
     def discover(self, cluster: Any, namespaces: Collection[str]) -> list[Any]:
         # Always an adapter: a subclass of a built-in database may override the earlier methods.

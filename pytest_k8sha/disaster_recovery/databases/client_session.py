@@ -99,14 +99,8 @@ class ClientSession(ABC):
         self._reconnect_at, self.trouble = clock.Deadline(RECONNECT_DELAY), "the connection was interrupted"
         session = None
         try:
-            session = ExecSession(
-                self._client,
-                self._pod,
-                self._namespace,
-                self._command,
-                container=self._container,
-                timeout=self._timeout,
-            )
+            target = self._client, self._pod, self._namespace, self._command
+            session = ExecSession(*target, container=self._container, timeout=self._timeout)
             self._execute(session, self.ping, max(CONNECT_TIMEOUT, self._timeout))
         except (RequestError, Inconclusive, SqlRefused) as error:
             if session is not None:
@@ -118,7 +112,6 @@ class ClientSession(ABC):
         return session
 
     def _describe_failure(self, error: Exception) -> str:
-        """Returns why a session could not be opened."""
         if isinstance(error, CommandEnded) and error.code == COMMAND_NOT_FOUND:
             return f"its image has no {self.program}"
         if isinstance(error, ApiError) and "executable file not found" in error.message:

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import groupby, pairwise
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.model import nonce
@@ -23,14 +23,11 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, find_split_brain, taken
-from pytest_k8sha.faults.probes.writes import Outcome
+from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 
 if TYPE_CHECKING:
-    from types import TracebackType
-
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
     from pytest_k8sha.faults.probes.loss import Loss
-    from pytest_k8sha.faults.probes.writes import Attempt, Record
 
 RATE = 4.0
 """Writes per second to each member."""
@@ -119,10 +116,8 @@ class ConcurrentWrites:
             self._stack = measurement.pop_all()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._stack.__exit__(kind, error, trace)
+    def __exit__(self, *details: Any) -> None:  # noqa: PYI036 - passed on to a typed method
+        self._stack.__exit__(*details)
 
     def drop_tables(self) -> None:
         """Drops the tables, if they were created. Raises `K8shaError` if that fails."""
@@ -198,20 +193,16 @@ class ConcurrentWrites:
         by the new one. An outage that lasted until the writes stopped has no upper bound.
         """
         writes = self.taken()
-        pairs = [(a, b) for a, b in pairwise(writes) if b.settled > since]
-        if not pairs:
+        if not (pairs := [(a, b) for a, b in pairwise(writes) if b.settled > since]):
             return None
         before, after = max(pairs, key=lambda pair: pair[1].settled - pair[0].invoked)
-        failures_by_member = {
-            member.name: [a for a in member.attempts() if a.outcome is not Outcome.OK] for member in self.members
-        }
-        failed = [a.settled or 0.0 for a in failures_by_member[before.member] if a.invoked > before.invoked]
-        refused = [a.invoked for a in failures_by_member[after.member] if a.invoked < after.invoked]
+        failures = {m.name: [a for a in m.attempts() if a.outcome is not Outcome.OK] for m in self.members}
+        failed = [a.settled or 0.0 for a in failures[before.member] if a.invoked > before.invoked]
+        refused = [a.invoked for a in failures[after.member] if a.invoked < after.invoked]
         longest = after.settled - before.invoked
         lower_bound = max(refused) - min(failed) if refused and failed else 0.0
         last = writes[-1]
-        failing = [a for a in failures_by_member[last.member] if a.invoked > last.invoked]
-        if failing:
+        if failing := [a for a in failures[last.member] if a.invoked > last.invoked]:
             return Interval(max(0.0, min(lower_bound, longest), failing[-1].invoked - (failing[0].settled or 0.0)), inf)
         return Interval(min(max(0.0, lower_bound), longest), longest)
 
@@ -222,11 +213,8 @@ class ConcurrentWrites:
         Raises `Inconclusive` if no write was acknowledged at all, and the errors of `read_table`.
         """
         read = self._reader()
-        losses = {
-            member.name: member.ledger.compare(read(member.place), inject=inject)
-            for member in self.members
-            if member.taken()
-        }
+        writers = (member for member in self.members if member.taken())
+        losses = {member.name: member.ledger.compare(read(member.place), inject=inject) for member in writers}
         if not losses:
             raise Inconclusive(f"{self.system} acknowledged no write, so none can be lost")
         return losses

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.execute import execute
-from pytest_k8sha.clusters.kube.objects import controller, labels_of
+from pytest_k8sha.clusters.kube.objects import controller, labels_of, name_of
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import parallel_map
@@ -46,10 +46,6 @@ class _Found:
     processes: frozenset[str]
     status: Status | None
 
-    @property
-    def name(self) -> str:
-        return str(self.pod["metadata"]["name"])
-
 
 def describe() -> list[str]:
     """Returns what is searched for, for the message about a cluster without databases."""
@@ -73,7 +69,8 @@ def discover(
     databases, assigned = [], set(excluded)
     for entry in entries:
         if not namespaces or entry.namespace in namespaces:
-            selected = [pod for pod in pods if _is_selected(pod, entry)]
+            local_pods = (pod for pod in pods if _key(pod)[0] == entry.namespace)
+            selected = [pod for pod in local_pods if entry.selector.items() <= labels_of(pod).items()]
             assigned |= set(map(_key, selected))
             databases += _named_databases(cluster, engines[entry.engine], entry, selected)
     pods = [pod for pod in pods if _key(pod) not in assigned and is_judged(_key(pod)[0], namespaces)]
@@ -94,10 +91,6 @@ def _may_be_member(pod: Object) -> bool:
     """Excludes jobs, which use the same images, and the helper pods of a run."""
     owner = controller(pod)
     return not is_terminated(pod) and owner.get("kind") != "Job" and bool(owner or LABEL_RUN not in labels_of(pod))
-
-
-def _is_selected(pod: Object, entry: NamedDatabase) -> bool:
-    return _key(pod)[0] == entry.namespace and entry.selector.items() <= labels_of(pod).items()
 
 
 def _login(entry: NamedDatabase | None) -> Login:
@@ -188,9 +181,7 @@ def _databases(
     for group in _groups(members, together=entry is not None):
         shard = next((server.status.shard for server in group if server.status), "")
         identifiers = {key for server in group if server.status for key in server.status.identifiers}
-        other_shards = [
-            s for s, status in shards if shard and status.shard != shard and status.identifiers & identifiers
-        ]
+        siblings = [s for s, status in shards if shard and status.shard != shard and status.identifiers & identifiers]
         # A server that does not respond has no known shard. The other pods of its controller are not its members.
         is_partial = bool(shard or entry) or any(group_of(server.pod) in sharded_groups for server in group)
         database = (engine.database_class or PodDatabase)(
@@ -199,16 +190,16 @@ def _databases(
             _key(group[0].pod)[0],
             entry.name if entry else _name(group),
             {group_of(server.pod): server.container for server in group},
-            only=frozenset(server.name for server in group if is_partial),
+            only=frozenset(name_of(server.pod) for server in group if is_partial),
             shard=shard,
             login=_login(entry),
-            voters=frozenset(server.name for server in (*voters, *other_shards)),
+            voters=frozenset(name_of(server.pod) for server in (*voters, *siblings)),
             processes=frozenset(name for server in group for name in server.processes),
             failover=entry.failover if entry else None,
             rpo=entry.rpo if entry else 0.0,
             wait_for_replicas=entry.wait_for_replicas if entry else 0,
             in_plan=entry is not None,
-            delayed=frozenset(server.name for server in group if server.status and server.status.delayed),
+            delayed=frozenset(name_of(server.pod) for server in group if server.status and server.status.delayed),
         )
         databases.append(database)
     return sorted(databases, key=str)

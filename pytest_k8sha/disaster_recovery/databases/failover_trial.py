@@ -107,7 +107,6 @@ class Case:
         return FailoverRemedies(general.engine, outage, data_loss)
 
     def order(self, threshold: TrialThreshold) -> ExperimentSpec:
-        """Returns the experiment that kills or freezes the primary."""
         return faults.container_fault(self.system, self.writing.leader, self.action, _rejoin_timeout(threshold))
 
     def await_replicas(self) -> None:
@@ -208,13 +207,9 @@ def _members_ready(cluster: Cluster, case: Case) -> Observation:
 
 
 def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
-    if case.action in faults.PARTITIONS:
-        _hold_partition(case, threshold, verified)
+    if case.action not in faults.PARTITIONS:
+        wait_at_most(case.look, goal=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
         return
-    wait_at_most(case.look, goal=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
-
-
-def _hold_partition(case: Case, threshold: TrialThreshold, verified: float) -> None:
     while not partition_is_over(case, threshold, verified, clock.now()):
         clock.pause(0.2)
     database, resumed = case.system, case.resumed

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
@@ -14,13 +13,11 @@ from pytest_k8sha.disaster_recovery.databases.services import SERVICE_TIMEOUT, a
 from pytest_k8sha.faults.chaos.experiment import Blocked
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.judge import about
+from pytest_k8sha.rules.judge import Judge, about
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
-    from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.rules.judge import Judge
 
 TABLE = "database failovers"
 
@@ -28,7 +25,6 @@ UNKNOWN = "not measured"
 
 
 def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
-    """Adds the findings, and a row of the table `TABLE`."""
     judge = about(judge.within(case.system.namespace), database_ref(case.system))
     if case.inject is None:
         _judge_without_fault(judge, case)
@@ -75,8 +71,7 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
             judge.unsure(subject, f"{observation}, so the trial does not show that a failover is safe: {reason}")
             return UNKNOWN
     judge.ok(subject, observation)
-    outage = case.writing.halt(inject.lo)
-    if outage is None:
+    if (outage := case.writing.halt(inject.lo)) is None:
         return UNKNOWN
     remedy = case.remedies.outage
     thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy=remedy, name=subject)
@@ -92,20 +87,12 @@ def _judge_split_brain(judge: Judge, case: Case) -> str:
     overlap, writer = case.overlap(), "group of primaries" if writes.multi_primary else "member"
     observation = f"{len(writes.taken())} writes were acknowledged, by one {writer} at a time"
     if overlap:
-        observation = (
-            f"{overlap.old} acknowledged a write {overlap.duration.lo:.1f} s after {overlap.new} had taken over"
-            f"{_setting(case)}"
-        )
+        lead = f"{overlap.duration.lo:.1f} s after {overlap.new} had taken over"
+        observation = f"{overlap.old} acknowledged a write {lead}{_setting(case)}"
         judge.measure(f"{subject}: two primaries", overlap.duration.hi, "s", overlap.duration.lo, overlap.duration.hi)
-    judge.that(
-        overlap is None,
-        f"{subject}: one leader",
-        seen=observation,
-        rule="only one member accepts writes at a time",
-        remedy=case.remedies.data_loss,
-        name=subject,
-        code="split-brain",
-    )
+    rule, remedy = "only one member accepts writes at a time", case.remedies.data_loss
+    title = f"{subject}: one leader"
+    judge.that(overlap is None, title, seen=observation, rule=rule, remedy=remedy, name=subject, code="split-brain")
     return str(overlap.duration) if overlap else "0"
 
 
@@ -127,27 +114,17 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
         writes = f"{count} acknowledged write{'' if count == 1 else 's'}"
         observation = f"{mode} lost {writes}{setting}; the RPO is {f'{rpo:g} s' if rpo else 0}; {observation}"
         if rpo and not altered:
-            window = _lost_window(losses, inject)
+            windows = [loss.rpo(inject) for loss in losses.values() if loss.lost]
+            window = Interval(max(each.lo for each in windows), max(each.hi for each in windows))
             verdict, observation = thresholds.verdict(window, rpo), f"{observation}; the lost writes span {window} s"
     judge.measure(f"{name}: writes lost", count, "writes")
     if verdict is Verdict.INCONCLUSIVE:
         judge.unsure(subject, f"{observation}: the measurement is too coarse to tell")
     else:
-        judge.that(
-            verdict is Verdict.PASSED,
-            subject,
-            seen=observation,
-            rule="every acknowledged write is still present and unchanged",
-            remedy=case.remedies.data_loss,
-            name=name,
-            code="data-altered" if altered else "writes-lost",
-        )
+        rule, remedy = "every acknowledged write is still present and unchanged", case.remedies.data_loss
+        code = "data-altered" if altered else "writes-lost"
+        judge.that(verdict is Verdict.PASSED, subject, seen=observation, rule=rule, remedy=remedy, name=name, code=code)
     return f"{count} of {sum(loss.acknowledged for loss in losses.values())}"
-
-
-def _lost_window(losses: Mapping[str, Loss], inject: Interval) -> Interval:
-    windows = [loss.rpo(inject) for loss in losses.values() if loss.lost]
-    return Interval(max(window.lo for window in windows), max(window.hi for window in windows))
 
 
 def _judge_services(judge: Judge, case: Case) -> None:
@@ -173,12 +150,9 @@ def _judge_services(judge: Judge, case: Case) -> None:
     except K8shaError as error:
         judge.unsure(f"{_subject(case)}: Services", str(error))
         return
+    rule = "a Service for writes leads to the primary"
+    remedy = "select the primary by a label that the failover moves, not by the name of a pod"
     for name, problem in problems.items():
-        judge.that(
-            not problem,
-            f"{_subject(case)}: Service {name}",
-            seen=f"after the failover {problem or 'it leads to the primary'}",
-            rule="a Service for writes leads to the primary",
-            remedy="select the primary by a label that the failover moves, not by the name of a pod",
-            code="service-wrong-member",
-        )
+        subject = f"{_subject(case)}: Service {name}"
+        observation = f"after the failover {problem or 'it leads to the primary'}"
+        judge.that(not problem, subject, seen=observation, rule=rule, remedy=remedy, code="service-wrong-member")

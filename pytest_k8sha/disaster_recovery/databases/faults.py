@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
@@ -33,11 +34,12 @@ DESCRIPTIONS = {
     FROM_BOTH: "was partitioned from its replicas and the API server",
     WITH_NODE: "and its node were partitioned from the other nodes' pods and the API server",
 }
-"""Describes each fault in messages."""
 
 PROVE_WITHIN = 60.0
 NODE_PROVE_WITHIN = 120.0
 """Seconds for a node to become NotReady, and for an operator to allow the eviction of its primary."""
+
+_pod_fault = partial(pod_fault_spec, prove_within=PROVE_WITHIN)
 
 
 def experiments(
@@ -59,26 +61,15 @@ def experiments(
         raise NotEvaluated("it has no replica")
     selection = {"namespaces": [namespace], "names": peers} if peers else None
     other = OtherSide.model_validate({"pods": selection, "apiServer": fault != FROM_REPLICAS})
-    spec = pod_fault_spec(
-        name,
-        "partition",
-        [namespace],
-        [primary],
-        other_side=other,
-        prove_within=PROVE_WITHIN,
-        recover_within=recover_within,
-    )
+    spec = _pod_fault(name, "partition", [namespace], [primary], other_side=other, recover_within=recover_within)
     if fault != WITH_NODE:
         return [(spec, PartitionEngine(cluster))]
     if is_control_plane(cluster.resource("v1", "Node").get(node)):
         raise NotEvaluated(f"its primary runs on the control plane node {node}")
     provider_partitions(cluster)
     # An operator that still reaches the primary does not replace it, even if its node is NotReady.
-    remote = [
-        pod
-        for pod in cluster.resource("v1", "Pod").list()
-        if runs(pod) and pod["spec"].get("nodeName") != node and not pod["spec"].get("hostNetwork")
-    ]
+    running = filter(runs, cluster.resource("v1", "Pod").list())
+    remote = [pod for pod in running if pod["spec"].get("nodeName") != node and not pod["spec"].get("hostNetwork")]
     return [
         (spec, PartitionEngine(cluster, remote=remote)),
         (node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)),
@@ -86,16 +77,8 @@ def experiments(
 
 
 def container_fault(database: Database, primary: str, fault: str, recover_within: float) -> ExperimentSpec:
-    """Returns the experiment that kills or freezes the server's container."""
-    return pod_fault_spec(
-        _name(fault, primary),
-        fault,
-        [database.namespace],
-        [primary],
-        container=database.container(primary),
-        prove_within=PROVE_WITHIN,
-        recover_within=recover_within,
-    )
+    name, container = _name(fault, primary), database.container(primary)
+    return _pod_fault(name, fault, [database.namespace], [primary], container=container, recover_within=recover_within)
 
 
 def _name(fault: str, primary: str) -> str:

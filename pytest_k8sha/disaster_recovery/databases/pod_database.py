@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
@@ -16,20 +16,16 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
-from pytest_k8sha.disaster_recovery.databases.database import primary_of
+from pytest_k8sha.disaster_recovery.databases.database import Connection, primary_of
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.faults.probes.stores import TIMEOUT, SqlRefused
-from pytest_k8sha.faults.probes.writes import Outcome
+from pytest_k8sha.faults.probes.writes import Outcome, Record
 from pytest_k8sha.rules.workloads.model import is_terminated
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.disaster_recovery.databases.database import Connection
     from pytest_k8sha.disaster_recovery.databases.engine import Engine, Replication, Session, Status
-    from pytest_k8sha.faults.probes.writes import Record
 
 STATEMENT_TIMEOUT = 30.0
 """Seconds for a request that is not part of a measurement."""
@@ -84,13 +80,12 @@ class PodDatabase:
 
     def pods(self) -> list[Object]:
         """Returns the current pods of its members, sorted by name."""
-        pods = [
-            pod
+        pods = {
+            pod["metadata"]["name"]: pod
             for pod in self.cluster.resource("v1", "Pod").list(self.namespace)
             if group_of(pod) in self.containers and not is_terminated(pod) and "job-name" not in labels_of(pod)
-        ]
-        names = {pod["metadata"]["name"]: pod for pod in pods}
-        return [names[name] for name in sorted(names) if name not in self.voters and name in (self.only or names)]
+        }
+        return [pods[name] for name in sorted(pods) if name not in self.voters and name in (self.only or pods)]
 
     def members(self) -> list[str]:
         return [pod["metadata"]["name"] for pod in self.pods()]
@@ -159,14 +154,12 @@ class PodDatabase:
 
     def has_operator(self) -> bool:
         """Whether a custom resource owns its pods, directly or through their workload."""
-        for pod in self.pods()[:1]:
-            owner = controller(pod)
-            while owner.get("kind") in _BUILT_IN_OWNERS and owner["apiVersion"] == "apps/v1":
-                workload = self.cluster.resource("apps/v1", owner["kind"]).find(owner["name"], self.namespace)
-                owners = workload["metadata"].get("ownerReferences") if workload else None
-                owner = owners[0] if owners else {}
-            return bool(owner)
-        return False
+        owner = controller(pods[0]) if (pods := self.pods()) else {}
+        while owner.get("kind") in _BUILT_IN_OWNERS and owner["apiVersion"] == "apps/v1":
+            workload = self.cluster.resource("apps/v1", owner["kind"]).find(owner["name"], self.namespace)
+            owners = workload["metadata"].get("ownerReferences") if workload else None
+            owner = owners[0] if owners else {}
+        return bool(owner)
 
     def managers(self) -> list[str]:
         """Returns the other pods that take part in a failover: the voters, and those that match `Engine.managers`."""
@@ -319,7 +312,6 @@ def drop_journalled_tables(cluster: Cluster, step: Mapping[str, Any]) -> None:
 
 
 def _programs(pod: Object) -> str:
-    """Returns the images, names and commands of the pod's containers as text."""
     containers = [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]
     return "\n".join(
         " ".join([c["name"], c.get("image", ""), *(c.get("command") or []), *(c.get("args") or [])]) for c in containers

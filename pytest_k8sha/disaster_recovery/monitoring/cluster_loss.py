@@ -85,7 +85,6 @@ class LossRecord:
 
     @property
     def raised(self) -> frozenset[Alert]:
-        """The alerts about the cluster that the loss raised."""
         return frozenset(alert for poll in self.during for alert in self.loss_alerts(poll))
 
     def time_to_alert(self) -> Interval:
@@ -96,9 +95,8 @@ class LossRecord:
         return _time_until(self.restored, self.after, lambda p: None if p.alerts is None else not p.alerts & raised)
 
     def time_to_data(self) -> Interval:
-        return _time_until(
-            self.restored, self.after, lambda p: None if p.query_error else p.has_data_after(self.restored.lo)
-        )
+        restored = self.restored
+        return _time_until(restored, self.after, lambda p: None if p.query_error else p.has_data_after(restored.lo))
 
 
 def _time_until(event: Interval, polls: Sequence[Poll], condition: Callable[[Poll], bool | None]) -> Interval:
@@ -135,12 +133,9 @@ def lose(cluster: Cluster, monitored: MonitoredCluster, plan: MonitoringPlan, fo
     """
     client, objectives = plan.server.connect(), plan.objectives
 
-    def poll() -> Poll:
-        return poll_server(client, plan, monitored.value)
-
     def watch(polls: list[Poll], pause: Callable[[float], None], until: float, is_done: Callable[[], bool]) -> None:
         while True:
-            polls.append(poll())
+            polls.append(poll_server(client, plan, monitored.value))
             if is_done() or clock.now() > until:
                 return
             pause(max(PERIOD, 2 * (polls[-1].end - polls[-1].start)))
@@ -148,7 +143,7 @@ def lose(cluster: Cluster, monitored: MonitoredCluster, plan: MonitoringPlan, fo
     def is_decided(duration: Interval, limit: float) -> bool:
         return duration.bounded or duration.lo > limit
 
-    before = poll()
+    before = poll_server(client, plan, monitored.value)
     if before.alerts is None or before.age is None or before.age > objectives.max_age:
         problem = before.rule_errors[0] if before.alerts is None else before.query_error or "it has no fresh data"
         raise Inconclusive(f"{cluster.name} is not monitored before the fault: {problem}", remedy="see FLT-MON-001")
@@ -165,10 +160,6 @@ def lose(cluster: Cluster, monitored: MonitoredCluster, plan: MonitoringPlan, fo
             watch(record.during, live.hold, clock.now() + objectives.lasts, lambda: False)
         restore_start = clock.now()
     record.restored = Interval(restore_start, clock.now())
-    watch(
-        record.after,
-        clock.pause,
-        record.restored.hi + objectives.ends + MARGIN,
-        lambda: all(is_decided(time, objectives.ends) for time in (record.time_to_data(), record.time_to_resolve())),
-    )
+    limit, times = record.restored.hi + objectives.ends + MARGIN, (record.time_to_data, record.time_to_resolve)
+    watch(record.after, clock.pause, limit, lambda: all(is_decided(time(), objectives.ends) for time in times))
     return record

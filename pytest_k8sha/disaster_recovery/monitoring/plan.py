@@ -75,17 +75,14 @@ class MonitoringPlan(Part):
     rules: Rules = Rules()
 
     def monitored(self, fleet: Collection[str]) -> dict[str, MonitoredCluster]:
-        """Returns the clusters by name, each with its ``value`` set."""
         clusters = {name: self.clusters.get(name) or MonitoredCluster() for name in self.clusters or fleet}
         return {name: cluster.model_copy(update={"value": cluster.value or name}) for name, cluster in clusters.items()}
 
 
 def load(path: Path, fleet: Collection[str]) -> MonitoringPlan:
     """``fleet`` has the names of the clusters. Raises `FileProblems` with every validation error."""
-    expected = "one mapping is expected, as `k8sha schema monitoring` describes"
-    return models.load(
-        path, MonitoringPlan, expected=expected, further=lambda plan: _problems(plan, path.parent, fleet)
-    )
+    expected, folder = "one mapping is expected, as `k8sha schema monitoring` describes", path.parent
+    return models.load(path, MonitoringPlan, expected=expected, further=lambda plan: _problems(plan, folder, fleet))
 
 
 def _problems(plan: MonitoringPlan, folder: Path, fleet: Collection[str]) -> Iterator[Problem]:

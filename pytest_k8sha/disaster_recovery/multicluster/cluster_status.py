@@ -125,13 +125,8 @@ class ClusterStatus:
         """The number of kubelets of each unsupported version: newer than the API server, or more than `KUBELET_SKEW`
         minor versions older (https://kubernetes.io/releases/version-skew-policy/)."""
         server = minor(self.version)
-        if not server:
-            return {}
-        return {
-            kubelet: number
-            for kubelet, number in sorted(self.kubelets.items())
-            if minor(kubelet) and not 0 <= server - minor(kubelet) <= KUBELET_SKEW
-        }
+        versions = sorted(filter(minor, self.kubelets)) if server else []
+        return {name: self.kubelets[name] for name in versions if not 0 <= server - minor(name) <= KUBELET_SKEW}
 
     @property
     def not_ready(self) -> list[str]:
@@ -286,11 +281,10 @@ def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) ->
         status.kubelets[kubelet] = status.kubelets.get(kubelet, 0) + 1
         for resource in ("cpu", "memory"):
             capacity[resource] += parse((node_status.get("allocatable") or {}).get(resource, "0"))
+    pods = _items(cluster, deadline, "/api/v1/pods", fieldSelector="status.phase!=Succeeded,status.phase!=Failed")
     requests = Counter(
         request
-        for pod in _items(
-            cluster, deadline, "/api/v1/pods", fieldSelector="status.phase!=Succeeded,status.phase!=Failed"
-        )
+        for pod in pods
         if not is_terminated(pod)
         for container in pod["spec"].get("containers") or []
         for request in (value_at(container, "resources.requests") or {}).items()
@@ -304,11 +298,8 @@ def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) ->
 def _balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
     balancers = [s for s in _items(cluster, deadline, "/api/v1/services") if s["spec"].get("type") == "LoadBalancer"]
     status.balancers = len(balancers)
-    status.addressless = tuple(
-        f"{s['metadata']['namespace']}/{s['metadata']['name']}"
-        for s in balancers
-        if not value_at(s, "status.loadBalancer.ingress")
-    )
+    pending = [service["metadata"] for service in balancers if not value_at(service, "status.loadBalancer.ingress")]
+    status.addressless = tuple(f"{meta['namespace']}/{meta['name']}" for meta in pending)
 
 
 def _rights(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:

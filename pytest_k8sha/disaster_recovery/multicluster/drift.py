@@ -95,11 +95,10 @@ class Difference:
     @property
     def seen(self) -> str:
         """A description of the difference, without the names of the object and its cluster."""
-        match self.how:
-            case "missing":
-                return f"exists in {self.reference} but is missing here"
-            case "extra":
-                return f"exists here but is missing in {self.reference}"
+        if self.how == "missing":
+            return f"exists in {self.reference} but is missing here"
+        if self.how == "extra":
+            return f"exists here but is missing in {self.reference}"
         return f"differs from {self.reference} at {self.path}"
 
     @property
@@ -107,11 +106,10 @@ class Difference:
         return f"{self.key.qualified} {self.key.place}"
 
     def __str__(self) -> str:
-        match self.how:
-            case "missing":
-                return f"{self.subject} is in {self.reference} and not in {self.cluster}"
-            case "extra":
-                return f"{self.subject} is in {self.cluster} and not in {self.reference}"
+        if self.how == "missing":
+            return f"{self.subject} is in {self.reference} and not in {self.cluster}"
+        if self.how == "extra":
+            return f"{self.subject} is in {self.cluster} and not in {self.reference}"
         return f"{self.subject} differs in {self.cluster} from {self.reference} at {self.path}"
 
     def as_dict(self) -> dict[str, str]:
@@ -277,7 +275,7 @@ def compare(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override] 
     """
     if len(sets) < 2:
         raise UsageError("drift needs at least two clusters to compare", value=", ".join(sets))
-    keyed = {name: _keyed(objects) for name, objects in sets.items()}
+    keyed = {name: {Key.of(obj): _sorted(_normalized(obj)) for obj in objects} for name, objects in sets.items()}
     if not any(keyed.values()):
         raise Inconclusive("there is no object to compare in any of the clusters")
     first, *other_clusters = keyed
@@ -295,7 +293,6 @@ def compare(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override] 
 
 
 def idle(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override]) -> list[Override]:
-    """Returns the overrides that declare values but match no object."""
     keys = {Key.of(obj) for objects in sets.values() for obj in objects}
     declared = [override for override in overrides if override.values is not None]
     return [override for override in declared if not any(map(override.speaks_of, keys))]
@@ -314,10 +311,6 @@ def at(value: Any, path: str) -> Any:
             if match is not None:
                 return match
     return None
-
-
-def _keyed(objects: Iterable[Object]) -> dict[Key, Object]:
-    return {Key.of(obj): _sorted(_normalized(obj)) for obj in objects}
 
 
 def _untracked(obj: Object) -> Object:
@@ -352,16 +345,11 @@ def _sorted(value: Any, field: str = "") -> Any:
     if not isinstance(value, list):
         return value
     # A variable may refer to earlier ones, and then the order matters.
-    has_references = field == "env" and any(
-        "$(" in str(element.get("value", "")) for element in value if isinstance(element, dict)
-    )
+    has_references = field == "env" and any("$(" in str(v.get("value", "")) for v in value if isinstance(v, dict))
     for keys in () if has_references else KEYED.get(field, ()):
         if all(isinstance(element, dict) and keys[0] in element for element in value):
-            # The protocol defaults to TCP, as in the API server.
-            by_key = {
-                ",".join(str(element.get(k, "TCP" if k == "protocol" else "")) for k in keys): element
-                for element in value
-            }
+            defaults = {"protocol": "TCP"}  # as in the API server
+            by_key = {",".join(str(item.get(k, defaults.get(k, ""))) for k in keys): item for item in value}
             if len(by_key) == len(value):
                 return {f"[{key}]": _sorted(element) for key, element in by_key.items()}
     elements = [_sorted(element) for element in value]

@@ -113,7 +113,6 @@ def take(cluster: Cluster, objects: Iterable[Object]) -> None:
 
 
 def customize_for_cluster(manifest: Object, cluster: str, own: Iterable[ClusterOverride]) -> Object:
-    """Returns the object with one cluster's overrides applied."""
     customized = copy.deepcopy(manifest)
     for override in own:
         if override.cluster != cluster or override.key != Key.of(manifest):

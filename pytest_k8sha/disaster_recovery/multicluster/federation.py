@@ -28,7 +28,6 @@ OBJECT = re.compile(r"(Service|Ingress|ServiceImport)/[^/\s]+/[^/\s]+")
 
 
 def _validated(read: Callable[[], T]) -> T:
-    """Calls ``read``, and converts its `UsageError` to a validation error."""
     try:
         return read()
     except UsageError as error:
@@ -253,7 +252,6 @@ def load(path: Path, clusters: Iterable[str], engines: Iterable[str]) -> Plan:
 
 
 def _names(plan: Plan) -> Iterator[Mistake]:
-    """Yields every cluster name in a plan, with its field path."""
     if plan.hub:
         yield ("hub",), plan.hub
     for part in ("resolvers", "ids", "ranges", "outages", "balancers"):

@@ -19,8 +19,6 @@ if TYPE_CHECKING:
 
 
 class GitEngine(HubEngine):
-    """An engine that applies a folder of a Git repository to each cluster."""
-
     unsupported: ClassVar[Mapping[Feature, str]] = {
         "weights": "it applies fixed manifests to each cluster, and neither divides nor moves replicas",
         "discovery": "it does not export Services",

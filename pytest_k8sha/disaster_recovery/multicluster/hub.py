@@ -95,11 +95,9 @@ class HubEngine(ABC):
             raise Inconclusive(f"the hub {self.plan.hub} is unavailable")
         hubs = [name for name in names if not self.clusters[name].capabilities.missing([f"kind:{self.hub_resource}"])]
         if len(hubs) != 1:
-            raise NotEvaluated(
-                f"the engine {self.name} needs one hub, and {len(hubs)} of {', '.join(names)} serve "
-                f"{self.hub_resource}",
-                remedy="add the hub to the fleet, and name it under `hub` in the federation plan",
-            )
+            servers = f"{len(hubs)} of {', '.join(names)} serve {self.hub_resource}"
+            remedy = "add the hub to the fleet, and name it under `hub` in the federation plan"
+            raise NotEvaluated(f"the engine {self.name} needs one hub, and {servers}", remedy=remedy)
         return self.clusters[hubs[0]]
 
     def id_of(self, cluster: str) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -57,18 +57,12 @@ class Overview:
         if any(remark.grave for remark in self.remarks):
             return Verdict.FAILED
         required_parts = {HEALTH, NODES, IDENTITY} if len(self.sights) > 1 else {HEALTH, NODES}
-        complete = self.sights and all(
-            status.nodes and not required_parts & status.unread.keys() for status in self.sights
-        )
-        return Verdict.PASSED if complete else Verdict.INCONCLUSIVE
+        complete = all(status.nodes and not required_parts & status.unread.keys() for status in self.sights)
+        return Verdict.PASSED if self.sights and complete else Verdict.INCONCLUSIVE
 
     def as_dict(self) -> dict[str, Any]:
-        return {
-            "verdict": str(self.verdict),
-            "took": round(self.took, 3),
-            "clusters": [status.as_dict() for status in self.sights],
-            "remarks": [vars(remark) for remark in self.remarks],
-        }
+        clusters, remarks = [status.as_dict() for status in self.sights], [vars(remark) for remark in self.remarks]
+        return {"verdict": str(self.verdict), "took": round(self.took, 3), "clusters": clusters, "remarks": remarks}
 
 
 def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) -> Overview:
@@ -98,46 +92,42 @@ def remarks(sights: Sequence[ClusterStatus], now: float) -> list[Remark]:
     all_remarks = [remark for status in sights for remark in _cluster_remarks(status, now)]
     duplicates = twins({status.name: status.uid for status in sights})
     all_remarks += [Remark(name, f"is the same cluster as {other}", grave=True) for name, other in duplicates.items()]
-    return all_remarks + _skew(sights) + _imbalance(sights) + _rights(sights)
+    return [*all_remarks, *_skew(sights), *_imbalance(sights), *_rights(sights)]
 
 
-def _cluster_remarks(status: ClusterStatus, now: float) -> list[Remark]:
-    def report(text: str, *, grave: bool = False) -> None:
-        all_remarks.append(Remark(status.name, text, grave))
-
-    all_remarks: list[Remark] = []
+def _cluster_remarks(status: ClusterStatus, now: float) -> Iterator[Remark]:
+    remark = partial(Remark, status.name)
     if status.failure:
-        return [Remark(status.name, f"does not answer: {status.failure}", grave=True)]
+        yield remark(f"does not answer: {status.failure}", grave=True)
+        return
     if status.delay is not None and status.delay > SLOW:
-        report(f"answers in {1000 * status.delay:.0f} ms; the limit is {1000 * SLOW:.0f} ms")
+        yield remark(f"answers in {1000 * status.delay:.0f} ms; the limit is {1000 * SLOW:.0f} ms")
     for name in status.failing:
-        report(f"is not healthy: {name}", grave=True)
+        yield remark(f"is not healthy: {name}", grave=True)
     if not status.nodes and NODES not in status.unread:
-        report("has no node")
+        yield remark("has no node")
     if status.not_ready:
         count = f"{len(status.not_ready)} of {len(status.nodes)}"
-        report(f"has {count} nodes not ready: {', '.join(status.not_ready)}", grave=True)
+        yield remark(f"has {count} nodes not ready: {', '.join(status.not_ready)}", grave=True)
     if status.ends is not None and status.ends <= now:
-        report(f"uses a {status.credentials} that has expired", grave=True)
+        yield remark(f"uses a {status.credentials} that has expired", grave=True)
     elif status.ends is not None and status.ends - now < SOON:
-        report(f"uses a {status.credentials} that expires in {(status.ends - now) / 3600:.1f} h")
+        yield remark(f"uses a {status.credentials} that expires in {(status.ends - now) / 3600:.1f} h")
     for name in status.addressless:
-        report(f"has a load balancer without an address: {name}")
+        yield remark(f"has a load balancer without an address: {name}")
     if status.serves is not None and status.serves <= now:
-        report("serves a certificate that has expired", grave=True)
+        yield remark("serves a certificate that has expired", grave=True)
     elif status.serves is not None and status.serves - now < SOON:
-        report(f"serves a certificate that expires in {(status.serves - now) / 3600:.1f} h")
+        yield remark(f"serves a certificate that expires in {(status.serves - now) / 3600:.1f} h")
     for kubelet, number in status.misfits.items():
-        report(f"has {number} kubelets of {kubelet} with an API server of {status.version}", grave=True)
+        yield remark(f"has {number} kubelets of {kubelet} with an API server of {status.version}", grave=True)
     for name, why in status.unread.items():
-        report(f"could not be read ({name}): {why}")
-    return all_remarks
+        yield remark(f"could not be read ({name}): {why}")
 
 
 def _skew(statuses: Sequence[ClusterStatus]) -> list[Remark]:
     """Reports API servers more than one minor version apart: a manifest for one may not work on the other."""
-    versioned = [status for status in statuses if status.speaks]
-    if not versioned:
+    if not (versioned := [status for status in statuses if status.speaks]):
         return []
     newest = max(versioned, key=lambda status: status.speaks)
     return [
@@ -147,21 +137,17 @@ def _skew(statuses: Sequence[ClusterStatus]) -> list[Remark]:
     ]
 
 
-def _imbalance(statuses: Sequence[ClusterStatus]) -> list[Remark]:
-    all_remarks = []
+def _imbalance(statuses: Sequence[ClusterStatus]) -> Iterator[Remark]:
     for resource in ("cpu", "memory"):
         shares = {status.name: status.share[resource] for status in statuses if resource in status.share}
         if len(shares) < 2:
             continue
         low, high = min(shares, key=shares.__getitem__), max(shares, key=shares.__getitem__)
         if shares[high] - shares[low] > IMBALANCE:
-            text = f"has {shares[high]:.0%} of its {resource} requested, and {low} {shares[low]:.0%}"
-            all_remarks.append(Remark(high, text))
-    return all_remarks
+            yield Remark(high, f"has {shares[high]:.0%} of its {resource} requested, and {low} {shares[low]:.0%}")
 
 
 def _rights(statuses: Sequence[ClusterStatus]) -> list[Remark]:
-    """Reports the permissions that one context has and another lacks."""
     readable = [status for status in statuses if status.rights and "rights" not in status.unread]
     return [
         Remark(status.name, f"lacks permissions that other clusters grant: {', '.join(missing)}")
@@ -171,5 +157,4 @@ def _rights(statuses: Sequence[ClusterStatus]) -> list[Remark]:
 
 
 def missing_permissions(status: ClusterStatus, others: Sequence[ClusterStatus]) -> list[str]:
-    """Returns the permissions that a context lacks and one of the others has."""
     return [name for name, allowed in status.rights.items() if not allowed and any(o.rights.get(name) for o in others)]

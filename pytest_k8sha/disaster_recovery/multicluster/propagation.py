@@ -120,8 +120,7 @@ class Order:
         """Returns the first difference from the shared desired state; empty if there is none."""
         for manifest in self.objects:
             key = Key.of(manifest)
-            actual = cluster.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace)
-            if actual is None:
+            if (actual := cluster.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace)) is None:
                 return f"{key} does not exist"
             if path := missing(manifest, actual):
                 return f"{key} differs from the desired state at {path}"
@@ -193,10 +192,8 @@ def _round(
     began = clock.now()
     with ThreadPoolExecutor(max_workers=len(fleet) + 1) as pool:
         submission = pool.submit(desired)
-        futures = {
-            name: pool.submit(measure_arrival, partial(lacks, cluster), began, limit) for name, cluster in fleet.items()
-        }
-        arrivals = {name: poll.result() for name, poll in futures.items()}
+        polls = {name: pool.submit(measure_arrival, partial(lacks, fleet[name]), began, limit) for name in fleet}
+        arrivals = {name: poll.result() for name, poll in polls.items()}
         submission.result()
     return arrivals
 
@@ -207,8 +204,7 @@ def measure_arrival(lacks: Callable[[], str], began: float, limit: float) -> Arr
 
     def poll() -> tuple[float, str, float]:
         sent = clock.now() - began
-        lacking = lacks()
-        if lacking:
+        if lacking := lacks():
             last[0] = sent
         return sent, lacking, clock.now() - began
 
@@ -245,8 +241,7 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
         for before in result.objects[cluster.name]:
             key = Key.of(before)
             now = cluster.resource(before["apiVersion"], key.kind).get(key.name, key.namespace)
-            paths = differences(normal(_unmarked(before, result.marks)), normal(_unmarked(now, result.marks)))
-            if paths:
+            if paths := differences(normal(_unmarked(before, result.marks)), normal(_unmarked(now, result.marks))):
                 return f"{key} was changed at {', '.join(paths)}"
         return ""
 
@@ -342,12 +337,9 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     for name in stripped if len(stripped) > 1 else ():
         own_drift = [difference for difference in drifted if difference.cluster == name]
         description = "; ".join(f"{difference.key} {difference.seen}" for difference in own_drift)
-        judge.that(
-            not own_drift,
-            ClusterSubject(name),
-            seen=description or "has its overrides, and otherwise matches the others",
-            code="drift:" + ",".join(sorted({str(difference.key) for difference in own_drift})),
-        )
+        description = description or "has its overrides, and otherwise matches the others"
+        keys = ",".join(sorted({str(difference.key) for difference in own_drift}))
+        judge.that(not own_drift, ClusterSubject(name), seen=description, code=f"drift:{keys}")
 
 
 @_check(

@@ -6,6 +6,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
+
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview, Remark
@@ -38,13 +40,9 @@ def rows(overview: Overview, now: float) -> list[dict[str, str]]:
 def rights(overview: Overview) -> list[dict[str, str]]:
     """Returns each context's permissions: a row per cluster, and a column per resource with the allowed verbs. Empty if
     no cluster reported any."""
-    verbs_by_kind: dict[str, list[str]] = {}
-    for right in dict.fromkeys(right for sight in overview.sights for right in sight.rights):
-        verb, kind = right.split(" ")
-        verbs_by_kind.setdefault(kind, []).append(verb)
-    if not verbs_by_kind:
+    pairs = (right.split(" ") for right in dict.fromkeys(right for sight in overview.sights for right in sight.rights))
+    if not (columns := sorted(grouped((kind, verb) for verb, kind in pairs).items())):
         return []
-    columns = sorted(verbs_by_kind.items())
     return [
         {"cluster": status.name, **{kind: _allowed(status, kind, verbs) for kind, verbs in columns}}
         for status in overview.sights

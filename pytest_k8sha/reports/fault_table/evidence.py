@@ -29,7 +29,6 @@ class Ref(NamedTuple):
 
     @classmethod
     def of(cls, ref: ObjectRef | None, subject: str) -> Ref | None:
-        """Returns the object of a finding if it is namespaced."""
         ref = legacy_findings.namespaced_object(ref, subject)
         return cls(ref.kind, ref.namespace, ref.name) if ref else None
 

@@ -72,7 +72,9 @@ def evidence(
             failed.update((owner, finding) for owner in owners if owner not in failed)
         elif finding.verdict is not Verdict.NOT_EVALUATED:
             doubted.update(owners or [ref.namespace if ref else ""])
-    fault = _fault(result, trial)
+    fault = trial.fault
+    if result.check == _ZONE_OR_NODE_TRIAL:  # it stops a node instead if the cluster has no zone that it may stop
+        fault = "zone" if any(map(legacy_findings.is_about_zone, result.findings)) else "node"
     for workload, finding in failed.items():
         yield workload, Evidence(fault, False, time, result.check, result.run, f"{finding.subject}: {finding.seen}")  # noqa: FBT003
     # The record does not say whether an inconclusive check reached its end.
@@ -92,21 +94,11 @@ def evidence(
         yield workload, Evidence(fault, True, time, result.check, result.run, detail, sufficient)  # noqa: FBT003
 
 
-def _fault(result: Result, trial: Trial) -> str:
-    """One trial stops a node instead of a zone if the cluster has no zone that it may stop."""
-    if result.check != _ZONE_OR_NODE_TRIAL:
-        return trial.fault
-    return "zone" if any(map(legacy_findings.is_about_zone, result.findings)) else "node"
-
-
 class _Subjects:
-    """Attributes the subjects of a result to workloads."""
-
     def __init__(self, result: Result, workloads: Collection[Ref]) -> None:
         self._check = result.check
-        self._sources = {
-            str(row.get("restored as")): str(row.get("namespace")) for row in result.tables.get("namespaces", ())
-        }
+        namespaces = result.tables.get("namespaces", ())
+        self._sources = {str(row.get("restored as")): str(row.get("namespace")) for row in namespaces}
         self._backends: dict[Ref, list[Ref]] = {}
         for line in result.timelines:
             service, workload = (Ref.parse(str(line.get(key, ""))) for key in ("subject", "workload"))
@@ -116,9 +108,8 @@ class _Subjects:
         self._workloads: dict[str, set[Ref]] = {}
         for ref in (*workloads, *(ref for ref in refs if ref.kind in WORKLOAD_KINDS)):
             self._workloads.setdefault(ref.namespace, set()).add(ref)
-        self._services = {ref for ref in refs if ref.kind == "Service"} & {
-            Ref.parse(str(line.get("subject", ""))) for line in result.timelines
-        }
+        measured = {Ref.parse(str(line.get("subject", ""))) for line in result.timelines}
+        self._services = {ref for ref in refs if ref.kind == "Service" and ref in measured}
 
     def ref(self, finding: Finding) -> Ref | None:
         """Returns the object of a finding, in the namespace from which it was restored."""
@@ -141,5 +132,4 @@ class _Subjects:
         return sorted(w for w in candidates if w.owns(ref) or (ref.kind == "Service" and w.name == ref.name))
 
     def probed(self, workload: Ref) -> bool:
-        """Whether requests to one of the workload's Services were measured."""
         return any(workload in self.owners(service, certain=False) for service in self._services)

@@ -73,7 +73,12 @@ def build(
         collector.add_run(model)
         copy_notice = copies.notice(model) or copy_notice
         owners.add(model, tracker)
-    _add_drills(sources, collector)
+    for folder, paths in grouped((path.parent, path) for path in sources.drills).items():  # a resumed drill has several
+        try:
+            for drill in drill_record.load(*paths):
+                collector.add_drill(drill)
+        except K8shaError as error:
+            sources.notes.append(f"The drill in {folder} is not used: {error.problem}.")
     cases = [*tracker.open.values(), *tracker.closed]
     for case in cases:
         case.team = case.team or owners.of(case.cluster, case.namespace, case.object)
@@ -115,16 +120,6 @@ def _require(option: str, values: Sequence[str], allowed: set[str]) -> None:
         if value not in allowed:
             problem = f"no problem or workload in the records belongs to this {option}"
             raise UsageError(problem, value=value, allowed=sorted(allowed - {""}), remedy=f"correct --{option}")
-
-
-def _add_drills(sources: Sources, collector: Collector) -> None:
-    folders = grouped((path.parent, path) for path in sources.drills)  # a resumed drill has several records
-    for folder, paths in folders.items():
-        try:
-            for drill in drill_record.load(*paths):
-                collector.add_drill(drill)
-        except K8shaError as error:
-            sources.notes.append(f"The drill in {folder} is not used: {error.problem}.")
 
 
 def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point]:

@@ -24,12 +24,8 @@ def as_json(history: History) -> dict[str, Any]:
             "by_team": {times.group: _times(times) for times in by_team},
         },
         "expiring_exceptions": [
-            {
-                **expiry.rule.model_dump(mode="json"),
-                "days_left": expiry.days_left,
-                "problems": [c.id for c in expiry.cases],
-            }
-            for expiry in history.expiring
+            e.rule.model_dump(mode="json") | {"days_left": e.days_left, "problems": [case.id for case in e.cases]}
+            for e in history.expiring
         ],
         "services": [
             {
@@ -52,13 +48,8 @@ def _night(point: Point) -> dict[str, Any]:
         for (team, severity, evaluated), count in sorted((point.counts or {}).items())
     ]
     numbers = {"open": point.total(), "new": point.new, "fixed": point.fixed, "counts": counts}
-    return {
-        "name": point.name or None,
-        "started": point.time.isoformat(timespec="seconds"),
-        "days": point.days,
-        "missing_clusters": point.missing,
-        **(dict.fromkeys(numbers) if point.counts is None else numbers),
-    }
+    night = {"name": point.name or None, "started": point.time.isoformat(timespec="seconds"), "days": point.days}
+    return {**night, "missing_clusters": point.missing, **(dict.fromkeys(numbers) if point.counts is None else numbers)}
 
 
 def _case(case: Case) -> dict[str, Any]:

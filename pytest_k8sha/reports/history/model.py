@@ -124,12 +124,10 @@ class History:
 
     @property
     def nights(self) -> list[Point]:
-        """The nights with data."""
         return [point for point in self.points if point.counts is not None]
 
     @property
     def gaps(self) -> int:
-        """The number of nights without data."""
         return sum(point.days for point in self.points if point.counts is None)
 
     @property
@@ -139,7 +137,6 @@ class History:
 
     @property
     def new(self) -> list[Case]:
-        """The open problems that appeared recently."""
         recent = self.recent
         return [case for case in self.open if case.new and recent and case.since > recent]
 
@@ -165,7 +162,6 @@ class History:
         return sum(case.state == state for case in self.open)
 
     def fix_times(self) -> tuple[FixTimes, list[FixTimes], list[FixTimes]]:
-        """Returns the time to fix of all problems, by severity, and by team."""
         cases = [*self.closed, *self.open]
         severities = sorted({case.severity for case in cases}, key=severity_rank, reverse=True)
         return (

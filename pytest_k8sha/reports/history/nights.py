@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -25,8 +26,6 @@ _ARCHIVE = "earlier"
 
 @dataclass
 class NightFiles:
-    """The records of one night or run."""
-
     name: str
     started: datetime
     paths: list[Path]
@@ -47,7 +46,6 @@ class Sources:
     _first_lines: set[tuple[str, int]] = field(default_factory=set)
 
     def add_night(self, name: str, paths: Iterable[Path], location: str = "") -> None:
-        """Adds the records of one night of a store."""
         night, paths = NightFiles(name, datetime.max.replace(tzinfo=UTC), [], location), list(paths)
         for path in paths:
             if started := self._admit(path, night.label(path)):
@@ -100,11 +98,9 @@ class Sources:
             yield night, self._load(night)
 
     def _load(self, night: NightFiles) -> ReportModel:
-        try:
+        with suppress(K8shaError):  # the loop below names the file
             if (model := merge_files(night.paths)).verified:
                 return model
-        except K8shaError:
-            pass  # the loop below names the file
         intact = []
         for path in night.paths:
             try:

@@ -61,9 +61,8 @@ def chart(points: list[Point], team: str | None, top: int) -> Chart:
             for (severity, evaluated), count in heights.items():
                 if count:
                     y -= (height := 100 * count / top)
-                    shapes.append(
-                        Shape(f"sev-{severity or 'none'}{'' if evaluated else ' stale'}", left, y, bar, height)
-                    )
+                    style = f"sev-{severity or 'none'}{'' if evaluated else ' stale'}"
+                    shapes.append(Shape(style, left, y, bar, height))
             tooltip = f"{point.label}: {sum(heights.values()):,} open"
             columns.append((tooltip, shapes or [Shape("zero", left, 98, bar, 2)]))
         x += width
@@ -84,9 +83,7 @@ def render(history: History) -> str:
     files = ("style.css", "fault_table.css", "history/page.css")
     style = "".join((html.TEMPLATES / name).read_text("utf-8") for name in files)
     nights, teams = history.nights, history.team_names
-    charts = []
-    if nights:
-        charts = [chart(history.points, None, _scale(max(point.total() for point in nights)))]
+    charts = [chart(history.points, None, _scale(max(point.total() for point in nights)))] if nights else []
     if nights and len(teams) > 1:
         top = _scale(max(point.total(team) for point in nights for team in teams[:TEAM_CHARTS]))
         charts += [chart(history.points, team, top) for team in teams[:TEAM_CHARTS]]

@@ -109,7 +109,6 @@ class Reevaluation:
         return ""
 
     def passed(self, finding: Offender) -> bool:
-        """Whether the record lists the subject of an earlier finding as passed."""
         key = finding.check, finding.cluster
         if key not in self._passed:
             findings = (f for result in self.results.get(key, []) for f in result.with_verdict(Verdict.PASSED))
@@ -117,11 +116,9 @@ class Reevaluation:
         return stable(finding.subject) in self._passed[key]
 
     def deleted(self, finding: Offender) -> bool:
-        """Whether the finding concerns a workload that no longer exists."""
         workload, workloads = self._workload(finding)
-        return (
-            bool(workload) and workloads.complete and workload not in workloads.mentioned and not self.passed(finding)
-        )
+        is_absent = bool(workload) and workloads.complete and workload not in workloads.mentioned
+        return is_absent and not self.passed(finding)
 
     def _workload(self, finding: Offender) -> tuple[str, Workloads]:
         if finding.cluster not in self._workloads:

@@ -85,7 +85,6 @@ def since(case: Case) -> str:
 
 
 def duration(case: Case) -> str:
-    """Returns how long a closed problem was open."""
     if not case.dated or case.closed is None:
         return "start unknown"
     return days((case.closed - case.since).total_seconds() / 86400)

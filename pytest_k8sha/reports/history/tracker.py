@@ -129,9 +129,8 @@ class Tracker:
                 first = earlier.get((key[0], problem.findings[0].id))
                 start = first or self._start(tonight, key[0], problem.findings[0])
                 new = first is None and (problem.cluster, key[0]) in self._identities
-                self.open[key] = Case(
-                    problem.id, problem.cluster, key[0], problem.cluster in foreign, start.since, start.dated, new
-                )
+                is_foreign = problem.cluster in foreign
+                self.open[key] = Case(problem.id, problem.cluster, key[0], is_foreign, start.since, start.dated, new)
         for key, case in list(self.open.items()):
             self._update(case, tonight, earlier)
             mark = (case.severity, case.state != "not evaluated") if case.findings else None

@@ -63,9 +63,8 @@ class Baseline(BaseModel):
             return cls() if content is None else cls.model_validate_json(content)
         except ValidationError as error:
             problem = f"{store.location}/{KEY} is damaged: {error.errors()[0]['msg']}"
-            raise EnvironmentFailure(
-                problem, remedy="delete it; the next run then reports every finding as new"
-            ) from error
+            remedy = "delete it; the next run then reports every finding as new"
+            raise EnvironmentFailure(problem, remedy=remedy) from error
 
     def save(self, store: Store) -> None:
         store.put(KEY, self.model_dump_json(exclude=_WITHOUT_FIXES).encode())

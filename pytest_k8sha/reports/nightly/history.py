@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.reports.history import page
 from pytest_k8sha.reports.history.build import build
 from pytest_k8sha.reports.history.nights import Sources
@@ -41,10 +42,8 @@ def record_keys(store: Store, notes: list[str]) -> dict[str, list[str]]:
         notes.append(f"{store.location} cannot list its objects, so only the clusters of its baseline are read.")
         names = [name for cluster in baseline.clusters for name in (cluster, f"{cluster}.lost")]
         return {night: [record_key(night, name) for name in names] for night in baseline.nights}
-    listed: dict[str, list[str]] = {}
-    for key in store.list_keys("nights"):
-        if (match := _RECORD_KEY.fullmatch(key)) and re.fullmatch(NIGHT, match[1]):
-            listed.setdefault(match[1], []).append(key)
+    matches = filter(None, map(_RECORD_KEY.fullmatch, store.list_keys("nights")))
+    listed = grouped((match[1], match[0]) for match in matches if re.fullmatch(NIGHT, match[1]))
     unreported = {night: keys for night, keys in listed.items() if night not in baseline.nights}
     return unreported | {night: listed.get(night, []) for night in baseline.nights}
 

@@ -33,16 +33,12 @@ def notification(outcome: Outcome, link: str = "") -> Notification:
 
 
 def team_notification(outcome: Outcome, team: str, link: str = "") -> Notification:
-    """Returns a notification that has only the new problems of one team."""
     new_problems = outcome.new_problems(team)
     new_ids = {offender.id for _, offender in outcome.new_of(team)}
     findings = [(o.cluster, o) for problem in new_problems for o in problem.findings if o.id in new_ids]
     clusters = listed(sorted({cluster for cluster, offender in outcome.new_of(team)}), SHOWN)
-    text = [
-        *_todo(outcome, new_problems, SHOWN, team),
-        _totals(outcome, team),
-        *_next_steps(outcome, new_problems, team),
-    ]
+    todo = _todo(outcome, new_problems, SHOWN, team)
+    text = [*todo, _totals(outcome, team), *_next_steps(outcome, new_problems, team)]
     data = {**_data(outcome, findings, new_problems), "team": team}
     heading = f"k8sha for team {team} on {clusters}: {_counted(new_problems)}"
     return Notification("findings", heading, "\n".join(text), link=link, data=data)
@@ -153,9 +149,8 @@ def _known_causes(outcome: Outcome) -> list[str]:
     if outcome.level == "new":
         new_ids = {offender.id for _, offender in outcome.new}
         expired = [rule for o, rule in outcome.exceptions.expired if o.id not in new_ids] if outcome.exceptions else []
-        return list(
-            dict.fromkeys(f"EXPIRED on {rule.until}: the exception for {_short(rule.label)}" for rule in expired)
-        )
+        texts = (f"EXPIRED on {rule.until}: the exception for {_short(rule.label)}" for rule in expired)
+        return list(dict.fromkeys(texts))
     causes, foreign = [], foreign_clusters(outcome.model)
     for result in threshold.failing(outcome.model, outcome.level):
         is_foreign, prefix = result.cluster in foreign, f"FAILS --fail-on {outcome.level}: {result.name}"
@@ -235,9 +230,8 @@ def _totals(outcome: Outcome, team: str = "") -> str:
     new_ids = {offender.id for _, offender in outcome.new}
     earlier = [o for name in outcome.changes for o in outcome.unresolved(name) if o.id not in new_ids]
     still_open, current = problem_ids(earlier), set(tonight.values())
-    resolved = len(
-        problem_ids(o for change in outcome.changes.values() for o in change.resolved) - still_open - current
-    )
+    with_resolved = problem_ids(o for change in outcome.changes.values() for o in change.resolved)
+    resolved = len(with_resolved - still_open - current)
     if not still_open:
         return f"Earlier problems: {resolved} resolved."
     note = f" ({unchecked} not checked again)" if (unchecked := len(still_open - current)) else ""

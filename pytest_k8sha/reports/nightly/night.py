@@ -132,8 +132,7 @@ class Night:
         return [path for path in paths if path]
 
     def _fetch(self, key: str, folder: Path) -> Path | None:
-        content = self.store.get(key)
-        if not content:
+        if not (content := self.store.get(key)):
             return None
         path = folder / key.rpartition("/")[2]
         files.write(path, content, mode=0o644)

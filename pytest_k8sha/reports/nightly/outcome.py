@@ -89,11 +89,8 @@ class Outcome:
         new = [(cluster, offender) for cluster, offender in self.new if not team or offender.team == team]
         access = [offender for _, offender in self.new if offender.check == exposure.CHECK and offender.team != team]
         for warning in offenders(self.of_team(team)[0]) if team and access else ():
-            exposed = (
-                other.cluster == warning.cluster
-                and exposure.exposes(other.name, other.code, other.related, warning.namespace, warning.code)
-                for other in access
-            )
+            local = (other for other in access if other.cluster == warning.cluster)
+            exposed = (exposure.exposes(o.name, o.code, o.related, warning.namespace, warning.code) for o in local)
             if not warning.accepted and any(exposed):
                 new.append((warning.cluster, warning))
         return new
@@ -151,9 +148,8 @@ class Outcome:
             earlier = reports.load(paths) if paths else None
         for team in self.teams:
             model, exceptions = self.of_team(team)
-            page = reports.make(
-                [], out / TEAMS / team_folder(team), model=model, earlier=earlier or (), exceptions=exceptions
-            )
+            team_out = out / TEAMS / team_folder(team)
+            page = reports.make([], team_out, model=model, earlier=earlier or (), exceptions=exceptions)
             night.store.put(night.key(page.relative_to(out).as_posix()), page.read_bytes())
 
     def commit(self, *, delivered: bool, keep: int, unnotified: Collection[str] = ()) -> None:

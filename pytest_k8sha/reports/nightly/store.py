@@ -44,8 +44,7 @@ def open_store(location: str) -> Store:
     scheme, is_url, _ = location.partition("://")
     if not is_url:
         return FolderStore(Path(location))
-    open_url = dict(RECORD_STORES).get(scheme)
-    if open_url is None:
+    if (open_url := dict(RECORD_STORES).get(scheme)) is None:
         raise UsageError("this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX")
     return open_url(location)
 
@@ -64,8 +63,6 @@ def size_limit(key: str) -> int:
 
 
 class FolderStore:
-    """A folder of this machine, or a mounted volume."""
-
     def __init__(self, root: Path) -> None:
         self._root, self.location = root, str(root)
 

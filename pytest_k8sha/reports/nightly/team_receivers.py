@@ -25,8 +25,7 @@ class TeamReceivers:
 
 def split(text: str) -> tuple[str, str]:
     """Returns the two parts of ``TEAM=RECEIVER``. Raises `UsageError`, without the text, which may be a secret."""
-    match = _ASSIGNMENT.fullmatch(text)
-    if not match:
+    if not (match := _ASSIGNMENT.fullmatch(text)):
         raise UsageError("--notify-team takes TEAM=RECEIVER", remedy="e.g. payments=env:PAYMENTS_SLACK_URL")
     return match[1], match[2]
 
