@@ -33,7 +33,7 @@ from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import reliability
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, SwitchRefused
-from pytest_k8sha.disaster_recovery.failover.mechanisms.object_patch import ObjectPatch
+from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import ObjectPatch
 from pytest_k8sha.disaster_recovery.failover.plan import Patched
 from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
 from pytest_k8sha.rules import mutants

@@ -33,7 +33,6 @@ class Document:
     """The line to report for a missing top-level key."""
 
     def report(self, field: Field, message: str) -> None:
-        """Adds an error at the line of a field."""
         line = line_of(self.lines, self.data, field) or self.default_line
         self.problems.append(FileProblem(str(self.path), line, ".".join(map(str, field)), message))
 
@@ -85,11 +84,8 @@ def parse(
     except MemoryError:
         builder = Builder()
         errors.append(FileProblem(path, 0, "", limits.OUT_OF_MEMORY))
-    problems += [
-        FileProblem(path, line, str(key), f"this key is given twice (first on line {first})")
-        for key, line, first in builder.duplicates
-        if not duplicate_keys
-    ]
+    for key, line, first in () if duplicate_keys else builder.duplicates:
+        problems.append(FileProblem(path, line, str(key), f"this key is given twice (first on line {first})"))
     problems += errors
     documents = [document for document in builder.documents if document is not None] or builder.documents[:1]
     return [(document, builder.lines) for document in documents]

@@ -6,6 +6,7 @@ and reports the errors to its `pytest_k8sha.core.yaml_io.documents.Document`.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
@@ -13,10 +14,10 @@ from typing import Any, TypeVar
 from pydantic import BaseModel, ValidationError
 
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-from pytest_k8sha.core.yaml_io import spelling
 from pytest_k8sha.core.yaml_io.documents import FieldError, parse, single_mapping
 from pytest_k8sha.core.yaml_io.encoding import read
 from pytest_k8sha.core.yaml_io.parser import odd_character
+from pytest_k8sha.core.yaml_io.values import Lines
 
 Model = TypeVar("Model", bound=BaseModel)
 
@@ -56,7 +57,6 @@ def load_text(
 
 
 def message_of(detail: Mapping[str, Any]) -> str:
-    """Returns the message for one of pydantic's errors."""
     message = str(detail["msg"]).removeprefix("Value error, ")
     wants_mapping = detail["type"] in {"dict_type", "model_type"}
     if wants_mapping and isinstance(detail["input"], str) and (cause := odd_character(detail["input"])):
@@ -74,9 +74,9 @@ def validate(
     """Calls ``build``, and returns the model and the errors. The model is None if pydantic rejects the data.
 
     With the ``lines`` of the parsed data, values such as ``no`` and ``1.30`` are first converted to the type of their
-    field (see `pytest_k8sha.core.yaml_io.spelling`). ``describe`` returns the message for one of pydantic's errors.
+    field (see `restore`). ``describe`` returns the message for one of pydantic's errors.
     """
-    spelling.restore(lines or {}, build)
+    restore(lines or {}, build)
     try:
         instance = build()
         return instance, list(further(instance))
@@ -87,3 +87,55 @@ def validate(
 def errors_of(error: ValidationError, describe: Callable[[Mapping[str, Any]], str] = message_of) -> list[FieldError]:
     """Returns the field and the message of each validation error. An invalid key is reported under its own name."""
     return [(tuple(step for step in detail["loc"] if step != "[key]"), describe(detail)) for detail in error.errors()]
+
+
+def restore(lines: Mapping[int, Any], validate: Callable[[], object]) -> None:
+    """Reads ``no``, ``1.30`` and ``010`` as the field's type requires. YAML 1.1 makes them false, 1.3 and 8, and
+    pydantic would accept false as 0 and 1.3 as "1.3".
+
+    Changes the parsed document in place: such a scalar becomes the string in the file wherever its field does not
+    have the type that YAML chose. Fields of any type, such as those of embedded manifests, keep YAML's value.
+
+    ``validate`` validates the document. It is called once, with a placeholder for each such scalar, and pydantic's
+    errors for the placeholders tell the types of the fields.
+    """
+    if not isinstance(lines, Lines):
+        return
+    _restore_keys(lines)
+    scalars = [(container, key, container[key], text, object()) for container, key, text in lines.values_as_written]
+    if not scalars:
+        return
+    for container, key, _, _, placeholder in scalars:
+        container[key] = placeholder
+    expected: dict[int, set[str]] = defaultdict(set)
+    try:
+        validate()
+    except ValidationError as error:
+        for detail in error.errors():
+            expected[id(detail["input"])].add(detail["type"].removesuffix("_type"))
+    except Exception:  # noqa: BLE001, S110 - a validator failed otherwise; the real validation follows and reports it
+        pass
+    finally:
+        for container, key, value, text, placeholder in scalars:
+            container[key] = text if _is_misread(value, text, expected[id(placeholder)]) else value
+
+
+def _restore_keys(lines: Lines) -> None:
+    names = {(id(mapping), key): text for mapping, key, text in lines.keys_as_written}
+    for mapping in {id(mapping): mapping for mapping, _, _ in lines.keys_as_written}.values():
+        for keyed in (mapping, lines.get(id(mapping), {})):
+            items = [(names.get((id(mapping), key), key), value) for key, value in keyed.items()]
+            keyed.clear()
+            keyed.update(items)
+    values = lines.values_as_written
+    lines.values_as_written = [(parent, names.get((id(parent), key), key), text) for parent, key, text in values]
+    lines.keys_as_written = []
+
+
+def _is_misread(value: object, text: str, types: set[str]) -> bool:
+    numeric = not types.isdisjoint({"int", "float"})
+    if isinstance(value, bool):
+        return "bool" not in types and (numeric or not types.isdisjoint({"string", "path"}))
+    if numeric:
+        return isinstance(value, int) and text.lstrip("+-").isdigit() and int(text) != value  # octal
+    return not types.isdisjoint({"string", "path"})

@@ -183,9 +183,8 @@ def _syntax_error(error: Exception, text: str) -> InvalidYaml:
     if text.startswith("```"):
         return InvalidYaml("found a Markdown code fence; remove the lines with ```", mark)
     problem = str(getattr(error, "problem", ""))
-    if (
-        "maximum nesting depth" in problem
-    ):  # newer versions of libyaml have a limit, which their lookahead reaches first
+    # Newer versions of libyaml have a limit, which their lookahead reaches first.
+    if "maximum nesting depth" in problem:
         return YamlLimitExceeded(limits.NESTED_TOO_DEEPLY, mark)
     for pattern, replacement in _REWORDED.items():
         if match := re.fullmatch(pattern, problem):
@@ -208,9 +207,8 @@ def odd_character(text: str) -> str:
         return ""
     name = unicodedata.name(match[0]).lower()
     remedy = "replace it with a colon and a space" if "colon" in name else "replace it with a space"
-    return f"found {'an' if name[0] in 'ei' else 'a'} {name} (U+{ord(match[0]):04X}); " + (
-        "remove it" if "zero" in name or "joiner" in name else remedy
-    )
+    remedy = "remove it" if "zero" in name or "joiner" in name else remedy
+    return f"found {'an' if name[0] in 'ei' else 'a'} {name} (U+{ord(match[0]):04X}); {remedy}"
 
 
 def _mark(line: int, column: int) -> yaml.Mark:

@@ -94,15 +94,12 @@ class Node:
         return self.entries.get(str(step))
 
     def text(self, *names: str) -> str | None:
-        """Returns the string at this path, or None."""
         node = self.get(*names)
         return node.value if node is not None and isinstance(node.value, str) else None
 
     def number(self, *names: str) -> int | None:
-        """Returns the integer at this path, or None."""
         node = self.get(*names)
-        is_integer = node is not None and isinstance(node.value, int) and not isinstance(node.value, bool)
-        return node.value if is_integer and node is not None else None
+        return node.value if node and isinstance(node.value, int) and not isinstance(node.value, bool) else None
 
     def members_at(self, *names: str) -> list[Node]:
         """Returns the members of the list at this path; nothing if there is no list."""
@@ -116,21 +113,17 @@ class Node:
 
     @property
     def entries(self) -> dict[str, Node]:
-        """The members of a mapping; nothing for any other value."""
         return self.value if isinstance(self.value, dict) else {}
 
     @property
     def members(self) -> list[Node]:
-        """The members of a list; nothing for any other value."""
         return self.value if isinstance(self.value, list) else []
 
     @property
     def texts(self) -> list[str]:
-        """The strings in a list."""
         return [m.value for m in self.members if isinstance(m.value, str)]
 
     def plain(self) -> Any:
-        """Returns the value without positions."""
         if isinstance(self.value, dict):
             return {name: node.plain() for name, node in self.value.items()}
         if isinstance(self.value, list):
@@ -138,10 +131,8 @@ class Node:
         return self.value
 
     def walk(self) -> Iterator[Node]:
-        """This node and every node below it."""
         yield self
-        below = self.value.values() if isinstance(self.value, dict) else self.members
-        for node in below:
+        for node in self.value.values() if isinstance(self.value, dict) else self.members:
             yield from node.walk()
 
     @property

@@ -31,7 +31,7 @@ class Lines(dict[int, dict[Any, int]]):
     """The line of each key, by the ``id`` of its mapping.
 
     The two lists have the container, the key or index, and the text in the file for each boolean and for each number
-    that Python would print differently (see `pytest_k8sha.core.yaml_io.spelling`).
+    that Python would print differently (see `pytest_k8sha.core.yaml_io.models.restore`).
     """
 
     def __init__(self) -> None:

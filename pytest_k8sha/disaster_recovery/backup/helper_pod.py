@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods, volume_cleanup
 from pytest_k8sha.clusters.kube.execute import Executed, execute
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.model import nonce
@@ -49,21 +49,14 @@ def manifest(
     }
     if "securityContext" in server:
         helper["securityContext"] = server["securityContext"]
-    volumes = [
+    volumes: list[Object] = [
         {"name": f"claim-{n}", "persistentVolumeClaim": {"claimName": claim}} for n, claim in enumerate(claims.values())
     ]
     if node:
         kept["nodeSelector"] = {"kubernetes.io/hostname": node}
-    return {
-        "metadata": {"name": nonce("k8sha-beside")},
-        "spec": {
-            **kept,
-            "automountServiceAccountToken": False,
-            "terminationGracePeriodSeconds": 1,
-            "containers": [helper],
-            "volumes": [*volumes, {"name": "home", "emptyDir": {}}],
-        },
-    }
+    settings = {**kept, "automountServiceAccountToken": False, "terminationGracePeriodSeconds": 1}
+    contents = {"containers": [helper], "volumes": [*volumes, {"name": "home", "emptyDir": {}}]}
+    return {"metadata": {"name": nonce("k8sha-beside")}, "spec": {**settings, **contents}}
 
 
 def claim_like(claim: Object, prefix: str, source: Object | None = None, *, size: str = "") -> Object:
@@ -78,8 +71,6 @@ def claim_like(claim: Object, prefix: str, source: Object | None = None, *, size
 
 @dataclass(frozen=True)
 class HelperPod:
-    """A running helper pod."""
-
     client: Client
     name: str
     namespace: str
@@ -132,11 +123,9 @@ def _user(cluster: Cluster, namespace: str, claim: str, image: str) -> Object:
     node: a completed pod may have run elsewhere, and a pending pod has no node."""
 
     def uses(pod: Object) -> bool:
-        claims = [v.get("persistentVolumeClaim") or {} for v in pod["spec"].get("volumes") or []]
-        return any(source.get("claimName") == claim for source in claims)
+        return any(value_at(v, "persistentVolumeClaim.claimName") == claim for v in pod["spec"].get("volumes") or [])
 
-    users = [pod for pod in cluster.resource("v1", "Pod").list(namespace) if uses(pod)]
-    if users:
+    if users := [pod for pod in cluster.resource("v1", "Pod").list(namespace) if uses(pod)]:
         return max(users, key=lambda pod: (pod.get("status") or {}).get("phase") == "Running")
     if image:
         return {"spec": {"containers": [{"name": "beside", "image": image}]}}

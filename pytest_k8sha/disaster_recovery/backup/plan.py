@@ -177,7 +177,6 @@ class ApplicationPlan(Part):
 
     @property
     def only_database(self) -> str:
-        """The database that is dumped, or an empty string for all."""
         return "" if self.all_databases else self.database
 
     def __str__(self) -> str:
@@ -298,13 +297,11 @@ def load(path: Path) -> Plan:
 
 
 def _promised(plan: Plan, path: Path) -> Plan:
-    """Returns the plan with the objectives of the service that it names."""
     from pytest_k8sha.disaster_recovery.continuity import bia
 
     assert plan.bia is not None  # noqa: S101 - checked by `load`
     services = {service.name: service for service in bia.load(plan.bia).services}
-    service = services.get(plan.objectives.service)
-    if service is None:
+    if (service := services.get(plan.objectives.service)) is None:
         message = f"there is no service {plan.objectives.service!r} in {plan.bia.name}"
         raise FileProblems([FileProblem(str(path), 0, "objectives.service", message)])
     promised = plan.objectives.model_copy(update={"rto": service.rto, "rpo": service.rpo})

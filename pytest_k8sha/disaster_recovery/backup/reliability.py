@@ -89,7 +89,6 @@ class Reliability:
 
 
 def nines(availability: float) -> float:
-    """Returns the number of nines: the negative decimal logarithm of the unavailability."""
     return inf if availability >= 1 else -log10(1 - availability)
 
 
@@ -106,17 +105,12 @@ def recoveries(records: Iterable[Path], measure: str = RTO) -> list[Recovery]:
         for line in record.lines:
             measures = (line["data"].get("measures") or {}) if line["kind"] == "result" else {}
             parts = [_interval(measures[f"RTA {part}"]) for part in PARTS if f"RTA {part}" in measures]
-            measured += [
-                Recovery(
-                    datetime.fromisoformat(line["time"]).timestamp(),
-                    str(line["data"].get("cluster", "")),
-                    str(line["data"].get("check", "")),
-                    _interval(value),
-                    Rta(*parts) if len(parts) == len(PARTS) else None,
-                )
-                for name, value in measures.items()
-                if name == measure or name.startswith(f"{measure} of ")
-            ]
+            rta = Rta(*parts) if len(parts) == len(PARTS) else None
+            for name, value in measures.items():
+                if name == measure or name.startswith(f"{measure} of "):
+                    at = datetime.fromisoformat(line["time"]).timestamp()
+                    cluster, check = str(line["data"].get("cluster", "")), str(line["data"].get("check", ""))
+                    measured.append(Recovery(at, cluster, check, _interval(value), rta))
     return sorted(measured, key=lambda recovery: recovery.at)
 
 

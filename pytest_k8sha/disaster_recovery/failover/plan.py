@@ -66,15 +66,11 @@ def _pattern(value: str) -> str:
     return value
 
 
-def _action(value: object) -> object:
-    return [value] if isinstance(value, str) else value
-
-
 Url = Annotated[str, AfterValidator(_url)]
 Listener = Annotated[str, AfterValidator(_listener)]
 Action = Annotated[
     list[str],
-    BeforeValidator(_action),
+    BeforeValidator(lambda value: [value] if isinstance(value, str) else value),
     Field(min_length=1),
     WithJsonSchema({"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}, "minItems": 1}]}),
 ]
@@ -388,7 +384,5 @@ def secret_file_problem(file: Path) -> str:
 
 def _program(action: list[str], field: tuple[str, ...], base: Path) -> Iterator[Problem]:
     program = action[0]
-    if is_call(action):
-        return
-    if not ((base / program).is_file() if "/" in program else shutil.which(program)):
+    if not (is_call(action) or ((base / program).is_file() if "/" in program else shutil.which(program))):
         yield field, f"there is no program {program}"

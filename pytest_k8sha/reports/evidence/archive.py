@@ -46,9 +46,8 @@ def write(files: Mapping[str, bytes], path: Path) -> None:
     """Writes the archive atomically; its folder has the archive's name. Raises `EnvironmentFailure`."""
     folder = path.name.removesuffix(".tar.gz")
     if sum(map(len, files.values())) > MAX_BYTES:
-        raise UsageError(
-            f"the files of the pack exceed {limits.size_text(MAX_BYTES)}", remedy="pack the records one by one"
-        )
+        problem = f"the files of the pack exceed {limits.size_text(MAX_BYTES)}"
+        raise UsageError(problem, remedy="pack the records one by one")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         with (

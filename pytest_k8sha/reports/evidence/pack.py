@@ -22,7 +22,7 @@ from pytest_k8sha.reports.evidence import archive, oscal, sources, timestamp
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
-    from pytest_k8sha.reports.evidence.signing import PublicKey, SigningKey
+    from pytest_k8sha.reports.evidence.signing import SigningKey
     from pytest_k8sha.reports.model import ReportModel
 
 _INSTRUCTIONS = """\
@@ -105,7 +105,8 @@ def make(
     for name, document in oscal.documents(model, drill, mapping, archive.digests(files)).items():
         files[name] = json.dumps(document, indent=1, ensure_ascii=False).encode()
     files[archive.PUBLIC_KEY] = key.public.pem
-    files["VERIFY.txt"] = _instructions(key.public, stamped=bool(tsa)).encode()
+    command = key.public.openssl_command(archive.SIGNATURE, archive.SUMS)
+    files["VERIFY.txt"] = _INSTRUCTIONS.format(verify=command, timestamp=_TIMESTAMP if tsa else "").encode()
 
     predicate = {
         **_outcome(model, drill),
@@ -123,11 +124,6 @@ def make(
         files[archive.TIMESTAMP] = timestamp.request(tsa, files[archive.SIGNATURE])
     archive.write(files, out)
     return Pack(out, sorted(files), predicate)
-
-
-def _instructions(key: PublicKey, *, stamped: bool) -> str:
-    command = key.openssl_command(archive.SIGNATURE, archive.SUMS)
-    return _INSTRUCTIONS.format(verify=command, timestamp=_TIMESTAMP if stamped else "")
 
 
 def _outcome(model: ReportModel, drill: DrillResult | None) -> dict[str, Any]:

@@ -79,9 +79,8 @@ class PublicKey:
     def openssl_command(self, signature: str, file: str) -> str:
         """Returns the command that verifies a detached signature with ``public-key.pem``."""
         if self.scheme == "ed25519":
-            return commands.command(
-                "openssl pkeyutl -verify -pubin -inkey public-key.pem -rawin -sigfile {} -in {}", signature, file
-            )
+            template = "openssl pkeyutl -verify -pubin -inkey public-key.pem -rawin -sigfile {} -in {}"
+            return commands.command(template, signature, file)
         return commands.command("openssl dgst -sha256 -verify public-key.pem -signature {} {}", signature, file)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hashlib import sha256
+from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
@@ -18,13 +19,16 @@ from rfc3161_client import (
 
 from pytest_k8sha.core import http_request, limits
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.reports.evidence.der import with_sorted_sets
 
 if TYPE_CHECKING:
     from datetime import datetime
 
 TIMEOUT = 30.0
 _GRANTED = 0
+_TO_SIGNED_DATA = (0, 1, 1, 0)
+"""The position at each level: TimeStampResp, its token, the token's content, SignedData (RFC 3161, RFC 5652)."""
+_SETS = {0x31, 0xA0, 0xA1}
+"""The tags of digestAlgorithms and signerInfos, of certificates, and of crls. No signature covers their order."""
 
 
 def request(url: str, content: bytes) -> bytes:
@@ -70,3 +74,38 @@ def verify(reply: bytes, content: bytes, roots: list[x509.Certificate]) -> datet
         raise ValueError(str(error)) from error
     time: datetime = response.tst_info.gen_time
     return time
+
+
+def with_sorted_sets(response: bytes) -> bytes:
+    """Returns the response with the members of each SET in SignedData sorted. Anything else, such as a refusal, is
+    returned unchanged. DER requires that order, and so does the parser of rfc3161-client. Some authorities send their
+    certificates in chain order, which OpenSSL accepts."""
+    start, end = 0, len(response)
+    try:
+        for position in _TO_SIGNED_DATA:
+            _, start, end = _elements(response, start, end)[position]
+        result = bytearray(response)
+        for tag, first, last in _elements(response, start, end):
+            if tag in _SETS:
+                bounds = [first, *(stop for _, _, stop in _elements(response, first, last))]
+                result[first:last] = b"".join(sorted(response[a:b] for a, b in pairwise(bounds)))
+    except IndexError:
+        return response
+    return bytes(result)
+
+
+def _elements(data: bytes, start: int, end: int) -> list[tuple[int, int, int]]:
+    """Returns the tag of each element between two offsets, with the start and the end of its content."""
+    elements = []
+    while start < end:
+        tag, length = data[start], data[start + 1]
+        start += 2
+        if length & 0x80:
+            size = length & 0x7F
+            length = int.from_bytes(data[start : start + size])
+            start += size
+        if start + length > end:
+            raise IndexError("an element is longer than its parent")
+        elements.append((tag, start, start + length))
+        start += length
+    return elements

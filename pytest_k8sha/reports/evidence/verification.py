@@ -98,20 +98,16 @@ def verify(
         problems += _differences(files, predicate, original, withheld_texts)
         notes.append(f"its records and attachments derive from {original}")
     if trusted is None:
-        problems.append(
-            f"the signer is unknown: the pack names its own key ({signer.fingerprint}); "
-            "get the public key from the signer, and give it as --key"
-        )
+        remedy = "get the public key from the signer, and give it as --key"
+        problems.append(f"the signer is unknown: the pack names its own key ({signer.fingerprint}); {remedy}")
     return PackVerification(problems) if problems else PackVerification([], notes, document["predicate"])
 
 
 def _parse(document: dict[str, Any]) -> _Statement:
     if document.get("predicateType") != PREDICATE_TYPE:
-        raise UsageError(
-            "a newer release or another program created the pack; its Statement has the type",
-            value=document.get("predicateType"),
-            remedy="upgrade pytest-k8sha, or follow VERIFY.txt in the pack",
-        )
+        problem = "a newer release or another program created the pack; its Statement has the type"
+        remedy = "upgrade pytest-k8sha, or follow VERIFY.txt in the pack"
+        raise UsageError(problem, value=document.get("predicateType"), remedy=remedy)
     try:
         return _Statement.model_validate(document)
     except ValidationError as error:

@@ -26,14 +26,12 @@ _FREE_FORM = frozenset({"details", "diagnostics", "tables", "measures", "capabil
 _BEFORE, _AFTER = r"(?:(?<![A-Za-z0-9])|(?<=\\[nt]))", r"(?![A-Za-z0-9])"
 """Word boundaries that also hold inside Chinese text, which has no spaces, and after an escaped line end."""
 _URL_HOST = r"://(?:[^\s/@\"']+@)?([A-Za-z0-9][A-Za-z0-9._-]*[A-Za-z0-9])"
-_ADDRESSES = (
-    r"(?P<email>[A-Za-z0-9][A-Za-z0-9._%+-]{0,63}@(?:[A-Za-z0-9-]+\.)+[A-Za-z]{2,})",
-    (
-        r"(?P<address>(?:\d{1,3}\.){3}\d{1,3}|(?<=ip-)(?:\d{1,3}-){3}\d{1,3}"
-        r"|(?:[0-9A-Fa-f]{0,4}:){2,7}(?:(?:\d{1,3}\.){3}\d{1,3}|[0-9A-Fa-f]{0,4}))"
-    ),
-    r"(?P<user>(?:(?<=/home/)|(?<=/Users/))[\w.-]+)",
+_EMAIL = r"(?P<email>[A-Za-z0-9][A-Za-z0-9._%+-]{0,63}@(?:[A-Za-z0-9-]+\.)+[A-Za-z]{2,})"
+_ADDRESS = (
+    r"(?P<address>(?:\d{1,3}\.){3}\d{1,3}|(?<=ip-)(?:\d{1,3}-){3}\d{1,3}"
+    r"|(?:[0-9A-Fa-f]{0,4}:){2,7}(?:(?:\d{1,3}\.){3}\d{1,3}|[0-9A-Fa-f]{0,4}))"
 )
+_USER = r"(?P<user>(?:(?<=/home/)|(?<=/Users/))[\w.-]+)"
 
 
 class Pseudonyms:
@@ -52,8 +50,7 @@ class Pseudonyms:
         people |= {re.split(r"[<(\uff08]", person)[0] for person in people}  # Ada Okafor <ada@example.com>
         sources = [*(value for _, value in fields), *attachments]
         hosts = {host for text in sources for host in re.findall(_URL_HOST, text) if "." in host}
-        email, address, user = _ADDRESSES
-        groups = [email, address, _group("host", hosts), _group("text", texts), _group("person", people), user]
+        groups = [_EMAIL, _ADDRESS, _group("host", hosts), _group("text", texts), _group("person", people), _USER]
         # A match that begins or ends with a Chinese character needs no boundary there.
         start, end = rf"(?:{_BEFORE}|(?=[^\x00-\x7f]))", rf"(?:{_AFTER}|(?<=[^\x00-\x7f]))"
         self._pattern = re.compile(f"{start}(?:{'|'.join(groups)}){end}", re.IGNORECASE)
@@ -108,7 +105,6 @@ class Pseudonyms:
 
 
 def _fields(key: str, value: Any) -> Iterator[tuple[str, str]]:
-    """Yields each string with its key."""
     if isinstance(value, str):
         yield key, value
     elif isinstance(value, list):

@@ -40,7 +40,6 @@ class Balancer:
         return sorted(self._healthy)
 
     def mark(self, member: int, *, healthy: bool) -> None:
-        """Records the result of the last health check of the member at this port."""
         if healthy:
             self._healthy.add(member)
             return
@@ -64,9 +63,9 @@ class Balancer:
 class _Side(asyncio.Protocol):
     """One end of a forwarded connection. The other end sends what this one receives, with backpressure."""
 
-    def __init__(self) -> None:
+    def __init__(self, other: _Side | None = None) -> None:
         self.transport: asyncio.Transport | None = None
-        self.other: _Side | None = None
+        self.other = other
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
@@ -122,12 +121,10 @@ class _Front(_Side):
         tried: set[int] = set()
         while (member := self._balancer.choose(tried)) is not None:
             tried.add(member)
-            back = _Side()
-            back.other = self
             self._balancer.linked(member, self)
             try:
                 async with asyncio.timeout(_CONNECT_WITHIN):
-                    await loop.create_connection(partial(_itself, back), "127.0.0.1", member)
+                    _, back = await loop.create_connection(partial(_Side, self), "127.0.0.1", member)
             except OSError:
                 self._balancer.unlinked(self)
                 continue
@@ -151,7 +148,3 @@ def _reset(transport: asyncio.Transport) -> None:
         with contextlib.suppress(OSError):
             link.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     transport.abort()
-
-
-def _itself(side: _Side) -> _Side:
-    return side

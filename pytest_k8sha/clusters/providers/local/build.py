@@ -8,13 +8,13 @@ the compiler collects garbage less often.
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import re
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -43,7 +43,6 @@ SECONDS = {"kubernetes": 720, "etcd": 100, "kwok": 110}
 
 
 def go() -> Path | None:
-    """The Go tool, if there is one."""
     path = shutil.which("go")
     return Path(path) if path else None
 
@@ -70,8 +69,9 @@ class Builder:
         with temporary.folder(target) as output:
             self._compile(family, module, packages, flags, output)
             for name, package in zip(family.programs, packages, strict=True):
+                # Go calls a program as its package, without the number of a major version.
                 with files.replacing(target / name, mode=0o755) as part:
-                    _output(output, package).replace(part)
+                    (output / package.removesuffix("/v3").rpartition("/")[2]).replace(part)
         self._progress(f"{family}: built in {span(deadline.spent)}")
 
     def _sources(self, family: Family) -> tuple[Path, list[str], str]:
@@ -79,11 +79,14 @@ class Builder:
         match family.name:
             case "kubernetes":
                 packages = [f"k8s.io/kubernetes/cmd/{name}" for name in family.programs]
-                return self._kubernetes(family.version), packages, _stamps(family.version)
+                module = self._created(f"kubernetes-{family.version}", partial(self._kubernetes, family.version))
+                return module, packages, _stamps(family.version)
             case "etcd":
                 modules = {"etcd": "go.etcd.io/etcd/server/v3"}
                 packages = [modules.get(name, f"go.etcd.io/etcd/{name}/v3") for name in family.programs]
-                return self._etcd(family.version), packages, ""
+                # Not `etcd-VERSION`: there earlier releases keep a module without the tools.
+                module = self._created(f"etcd-and-tools-{family.version}", partial(self._etcd, family.version))
+                return module, packages, ""
             case "kwok":
                 published = self._module(f"{_KWOK}@v{family.version}")["Dir"]  # nothing is written there
                 return Path(published), [f"{_KWOK}/cmd/kwok"], ""
@@ -97,84 +100,53 @@ class Builder:
         package_count = len(self._run(module, stale, _FETCH_TIMEOUT).split())
         pace = ProgressReporter(self._progress, str(family))
         arguments = ["build", "-v", *build_flags, "-ldflags", f"-s -w {flags}", "-o", f"{output}{os.sep}", *packages]
-        processes.run(
-            [self._go, *arguments],
-            timeout=_BUILD_TIMEOUT,
-            env=self._env,
-            cwd=module,
-            die_with_parent=True,
-            watch=lambda stderr: pace.reaches(stderr.count("\n"), package_count, "packages compiled"),
-        )
 
-    def _kubernetes(self, version: str) -> Path:
-        module = self._folder / f"kubernetes-{version}"
-        with self._creating(module) as is_new:
-            if is_new:
-                self._progress(f"Kubernetes {version}: fetching its modules")
-                source = Path(self._module(f"k8s.io/kubernetes@v{version}")["GoMod"]).read_text()
-                staging = [match[1] for match in _STAGING.finditer(source)]
-                lines = [f"\t{path} => {path} v0.{version.removeprefix('1.')}" for path in staging]
-                language = _GO_LINE.search(source)
-                head = f"module k8sha/kubernetes\n\ngo {language[1] if language else '1.24'}\n"
-                requirement = f"\nrequire k8s.io/kubernetes v{version}\n\nreplace (\n" + "\n".join(lines) + "\n)\n"
-                (module / "go.mod").write_text(head + requirement)
-                imports = "".join(f'\t_ "k8s.io/kubernetes/cmd/{command}"\n' for command in _KUBERNETES_COMMANDS)
-                (module / "tools.go").write_text(f"//go:build tools\n\npackage tools\n\nimport (\n{imports})\n")
-                self._run(module, ["mod", "tidy"], _FETCH_TIMEOUT)
-        return module
+        def report(stderr: str) -> None:
+            pace.reaches(stderr.count("\n"), package_count, "packages compiled")
 
-    def _etcd(self, version: str) -> Path:
-        # Not `etcd-VERSION`: there earlier releases keep a module without the tools.
-        module = self._folder / f"etcd-and-tools-{version}"
-        with self._creating(module) as is_new:
-            if is_new:
-                (module / "go.mod").write_text("module k8sha/etcd\n\ngo 1.24\n")
-                modules = [f"go.etcd.io/etcd/{name}/v3@v{version}" for name in ("server", "etcdctl", "etcdutl")]
-                self._run(module, ["get", *modules], _FETCH_TIMEOUT)
-        return module
+        self._run(module, arguments, _BUILD_TIMEOUT, report)
 
-    @contextlib.contextmanager
-    def _creating(self, module: Path) -> Iterator[bool]:
-        """Yields whether the block must create the module in its folder, which is then empty. Holds a lock
-        meanwhile."""
+    def _kubernetes(self, version: str, module: Path) -> None:
+        self._progress(f"Kubernetes {version}: fetching its modules")
+        source = Path(self._module(f"k8s.io/kubernetes@v{version}")["GoMod"]).read_text()
+        lines = [f"\t{path} => {path} v0.{version.removeprefix('1.')}" for path in _STAGING.findall(source)]
+        language = _GO_LINE.search(source)
+        head = f"module k8sha/kubernetes\n\ngo {language[1] if language else '1.24'}\n"
+        requirement = f"\nrequire k8s.io/kubernetes v{version}\n\nreplace (\n" + "\n".join(lines) + "\n)\n"
+        (module / "go.mod").write_text(head + requirement)
+        imports = "".join(f'\t_ "k8s.io/kubernetes/cmd/{command}"\n' for command in _KUBERNETES_COMMANDS)
+        (module / "tools.go").write_text(f"//go:build tools\n\npackage tools\n\nimport (\n{imports})\n")
+        self._run(module, ["mod", "tidy"], _FETCH_TIMEOUT)
+
+    def _etcd(self, version: str, module: Path) -> None:
+        (module / "go.mod").write_text("module k8sha/etcd\n\ngo 1.24\n")
+        modules = [f"go.etcd.io/etcd/{name}/v3@v{version}" for name in ("server", "etcdctl", "etcdutl")]
+        self._run(module, ["get", *modules], _FETCH_TIMEOUT)
+
+    def _created(self, name: str, create: Callable[[Path], None]) -> Path:
+        """Returns the folder of a module. Unless it is complete, ``create`` gets it empty, under a lock."""
         from filelock import FileLock
 
+        module = self._folder / name
         self._folder.mkdir(parents=True, exist_ok=True)
-        with FileLock(module.with_name(f"{module.name}.lock"), timeout=_FETCH_TIMEOUT):
-            done = module / "done"
-            if done.exists():
-                yield False
-                return
-            shutil.rmtree(module, ignore_errors=True)
-            module.mkdir()
-            yield True
-            done.touch()
+        with FileLock(self._folder / f"{name}.lock", timeout=_FETCH_TIMEOUT):
+            if not (module / "done").exists():
+                shutil.rmtree(module, ignore_errors=True)
+                module.mkdir()
+                create(module)
+                (module / "done").touch()
+        return module
 
     def _module(self, module: str) -> Mapping[str, str]:
-        """The output of `go mod download` for a module at a version."""
         self._folder.mkdir(parents=True, exist_ok=True)
-        output = self._run(self._folder, ["mod", "download", "-json", module], _FETCH_TIMEOUT)
-        answer: Mapping[str, str] = json.loads(output)
-        return answer
+        return dict(json.loads(self._run(self._folder, ["mod", "download", "-json", module], _FETCH_TIMEOUT)))
 
-    def _run(self, module: Path, arguments: list[str], timeout: float) -> str:
-        done = processes.run([self._go, *arguments], timeout=timeout, env=self._env, cwd=module, die_with_parent=True)
-        return done.stdout
+    def _run(self, module: Path, arguments: list[str], timeout: float, watch: Progress | None = None) -> str:
+        argv: list[str | Path] = [self._go, *arguments]
+        return processes.run(argv, timeout=timeout, env=self._env, cwd=module, die_with_parent=True, watch=watch).stdout
 
 
 def _stamps(version: str) -> str:
-    """The linker flags that set the version of Kubernetes binaries."""
-    stamps = {
-        "gitVersion": f"v{version}",
-        "gitMajor": "1",
-        "gitMinor": version.split(".")[1],
-        "gitTreeState": "clean",
-        "buildDate": "1970-01-01T00:00:00Z",
-    }
+    stamps = {"gitVersion": f"v{version}", "gitMajor": "1", "gitMinor": version.split(".")[1]}
+    stamps |= {"gitTreeState": "clean", "buildDate": "1970-01-01T00:00:00Z"}
     return " ".join(f"-X {_STAMP}.{key}={value}" for key, value in stamps.items())
-
-
-def _output(folder: Path, package: str) -> Path:
-    """Where ``go build`` puts a program: it is called as its package, without the number of a major version."""
-    stem = package.removesuffix("/v3")
-    return folder / stem.rpartition("/")[2]

@@ -13,10 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.local import kubeconfigs
 from pytest_k8sha.clusters.providers.local.kubeconfigs import CLIENTS
-from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET
+from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET, Layout, Member
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.local.layout import Layout, Member
     from pytest_k8sha.clusters.providers.local.options import LocalOptions
 
 ETCD, KWOK = "etcd", "kwok"
@@ -61,10 +60,8 @@ def all_of(
     """Writes the configuration files of the programs and returns their commands, in the order of their start.
     ``gates`` are feature gates of the API servers alone, unless the options say otherwise."""
     writer = _Writer(layout, options, programs, gates)
-    commands = [writer.etcd(member) for member in layout.members]
-    commands += [writer.apiserver(member) for member in layout.members]
-    commands += [writer.controller_manager(member) for member in layout.members]
-    commands += [writer.scheduler(member) for member in layout.members]
+    writers = (writer.etcd, writer.apiserver, writer.controller_manager, writer.scheduler)
+    commands = [write(member) for write in writers for member in layout.members]
     if options.nodes:
         commands.append(writer.kwok(stages))
     return commands
@@ -126,6 +123,7 @@ class _Writer:
 
     def apiserver(self, member: Member) -> Command:
         options, pki = self._options, self._pki
+        admission = [name for name in ("NodeRestriction", *options.admission_on) if name not in options.admission_off]
         flags: dict[str, object] = {
             "advertise-address": member.advertised,
             "bind-address": "127.0.0.1",
@@ -136,7 +134,7 @@ class _Writer:
             "client-ca-file": pki / "ca.crt",
             "default-not-ready-toleration-seconds": options.toleration,
             "default-unreachable-toleration-seconds": options.toleration,
-            "enable-admission-plugins": ",".join(dict.fromkeys(self._admission())) or None,
+            "enable-admission-plugins": ",".join(dict.fromkeys(admission)) or None,
             "disable-admission-plugins": ",".join(options.admission_off) or None,
             "etcd-servers": f"https://127.0.0.1:{member.store_proxy or member.etcd_client}",
             "etcd-cafile": pki / "etcd-ca.crt",
@@ -163,44 +161,27 @@ class _Writer:
         if options.encryption != "none":
             flags["encryption-provider-config"] = self._config("encryption.json", self._encryption())
         if options.audit != "none":
-            level = _AUDIT[options.audit]
             # Do not log the supervisor's health probes.
-            rules = [{"level": "None", "users": [CLIENTS["monitor"][0]]}, {"level": level}]
-            policy = {
-                "apiVersion": "audit.k8s.io/v1",
-                "kind": "Policy",
-                "omitStages": ["RequestReceived"],
-                "rules": rules,
-            }
+            rules = [{"level": "None", "users": [CLIENTS["monitor"][0]]}, {"level": _AUDIT[options.audit]}]
+            policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"]}
             flags["audit-log-path"] = self._layout.audit(member.index)
-            flags["audit-policy-file"] = self._config("audit-policy.json", policy)
+            flags["audit-policy-file"] = self._config("audit-policy.json", {**policy, "rules": rules})
         flags |= _further(options.apiserver_args)
         # The identity of an API server, and with it the name of its lease, is a hash of its host's name.
         return self._command(APISERVER, member.index, flags, hostname=self._layout.hostname(member))
 
     def _encryption(self) -> dict[str, Any]:
         """Returns the configuration that encrypts Secrets at rest. The key is per cluster, and is deleted with it."""
-        secretbox = {"secretbox": {"keys": [{"name": "key1", "secret": base64.b64encode(self._key()).decode()}]}}
-        providers: list[dict[str, Any]] = [secretbox, {"identity": {}}]
-        if self._options.encryption == "identity-first":
-            providers.reverse()
-        return {
-            "apiVersion": "apiserver.config.k8s.io/v1",
-            "kind": "EncryptionConfiguration",
-            "resources": [{"resources": ["secrets"], "providers": providers}],
-        }
-
-    def _key(self) -> bytes:
-        """32 bytes that only the members have."""
         path = self._pki / "encryption.key"
         if not path.exists():
             path.touch(mode=0o600)
             path.write_bytes(secrets.token_bytes(32))
-        return path.read_bytes()
-
-    def _admission(self) -> list[str]:
-        on = ["NodeRestriction", *self._options.admission_on]
-        return [plugin for plugin in on if plugin not in self._options.admission_off]
+        secretbox = {"secretbox": {"keys": [{"name": "key1", "secret": base64.b64encode(path.read_bytes()).decode()}]}}
+        providers: list[dict[str, Any]] = [secretbox, {"identity": {}}]
+        if self._options.encryption == "identity-first":
+            providers.reverse()
+        resources = [{"resources": ["secrets"], "providers": providers}]
+        return {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": resources}
 
     def controller_manager(self, member: Member) -> Command:
         options, pki = self._options, self._pki
@@ -279,12 +260,8 @@ class _Writer:
                 "enablePodsOnNodeSyncListPager": True,
             },
         }
-        arguments = [
-            str(self._programs[KWOK]),
-            f"--kubeconfig={kubeconfig}",
-            f"--config={self._config('kwok.json', config)}",
-            *(f"--config={path}" for path in sorted(stages.glob("*.yaml"))),
-        ]
+        configs = [self._config("kwok.json", config), *sorted(stages.glob("*.yaml"))]
+        arguments = [str(self._programs[KWOK]), f"--kubeconfig={kubeconfig}", *(f"--config={path}" for path in configs)]
         # kwok reads ~/.kwok/kwok.yaml too; a user's own simulation has no business in this cluster.
         env = {"HOME": str(self._layout.config)}
         return Command(KWOK, 0, arguments, str(self._layout.log(f"{KWOK}-0")), env=env)

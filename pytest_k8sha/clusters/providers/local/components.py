@@ -59,8 +59,7 @@ class Family:
         return f">={self.oldest},<{major}.{minor + 1}"
 
     def __str__(self) -> str:
-        title = "Kubernetes" if self.name == "kubernetes" else self.name
-        return f"{title} {self.version}"
+        return f"{'Kubernetes' if self.name == 'kubernetes' else self.name} {self.version}"
 
 
 KUBERNETES = Family(

@@ -20,7 +20,6 @@ SECONDS = 20.0
 
 
 def client() -> Path | None:
-    """The first client that is there."""
     return next((Path(path) for path in map(shutil.which, CLIENTS) if path), None)
 
 

@@ -21,8 +21,6 @@ class SupervisorGone(EnvironmentFailure):
 
 
 class Control:
-    """Speaks to the supervisor of the cluster in ``place``."""
-
     def __init__(self, place: Path) -> None:
         self.place = place
 

@@ -21,8 +21,9 @@ import urllib.error
 import urllib.request
 import zipfile
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
 from pytest_k8sha.core import files, wait
@@ -113,13 +114,8 @@ def fetch(release: Release, target: Path, progress: Progress) -> None:
     published = _checksum(release)
     part = target.with_name(f"{target.name}.{published[:12]}.part")
     progress(f"downloading {release.url}")
-    pace = ProgressReporter(progress, target.name)
-    wait.eventually(
-        lambda: _get(release.url, part, pace, progress),
-        what=f"the download of {release.url}",
-        timeout=_RETRY_FOR,
-        interval=_RETRY_AFTER,
-    )
+    get = partial(_get, release.url, part, ProgressReporter(progress, target.name), progress)
+    wait.eventually(get, what=f"the download of {release.url}", timeout=_RETRY_FOR, interval=_RETRY_AFTER)
     with part.open("rb") as file:
         actual = hashlib.file_digest(file, "sha256").hexdigest()
     if actual != published:
@@ -193,8 +189,13 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
             _check_room(part, expected or 0)
             if resumed:
                 progress(f"resumed after {offset >> 20} MiB")
+            before, received = offset if resumed else 0, 0
             with part.open("ab" if resumed else "wb") as file:
-                received = _copy(answer, file, pace, offset if resumed else 0, expected)
+                while block := answer.read(_BLOCK):
+                    file.write(block)
+                    received += len(block)
+                    if expected:
+                        pace.reaches(before + received >> 20, before + expected >> 20, "MiB", before=before >> 20)
     except urllib.error.HTTPError as error:
         error.close()
         if error.code == http.HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
@@ -209,16 +210,6 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
     if expected is not None and received < expected:
         raise _Cut(f"the download of {url} was interrupted after {received} of {expected} bytes")
     return True
-
-
-def _copy(source: IO[bytes], file: IO[bytes], pace: ProgressReporter, before: int, expected: int | None) -> int:
-    received = 0
-    while block := source.read(_BLOCK):
-        file.write(block)
-        received += len(block)
-        if expected:
-            pace.reaches(before + received >> 20, before + expected >> 20, "MiB", before=before >> 20)
-    return received
 
 
 def _request(url: str, headers: dict[str, str] | None = None) -> urllib.request.Request:

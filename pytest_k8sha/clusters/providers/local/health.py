@@ -58,6 +58,5 @@ class Prober:
         return "" if head.startswith("HTTP/1.1 200 ") else head.splitlines()[0]
 
     def close(self) -> None:
-        """Ends the connections that were kept."""
         while self._kept:
             self._kept.popitem()[1][1].transport.abort()

@@ -76,7 +76,6 @@ class Layout:
 
     @property
     def etcd_access(self) -> EtcdAccess:
-        """The URLs and certificates of the etcd members."""
         from pytest_k8sha.clusters.kube.etcd import EtcdAccess
 
         urls = tuple(f"https://127.0.0.1:{member.etcd_client}" for member in self.members)
@@ -141,7 +140,6 @@ def files_that_go(folder: Path) -> list[Path]:
 
 
 def clean(folder: Path) -> None:
-    """Removes what holds keys or data."""
     for inner in folders_that_go(folder):
         shutil.rmtree(inner, ignore_errors=True)
     for file in files_that_go(folder):

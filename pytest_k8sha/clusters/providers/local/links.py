@@ -59,8 +59,6 @@ class MemberPorts:
 
 
 class Links:
-    """The links between the members of one cluster."""
-
     def __init__(self, members: list[dict[str, Any]]) -> None:
         self._ends = [MemberPorts(**member) for member in members]
         count = range(len(self._ends))
@@ -72,7 +70,8 @@ class Links:
     async def open(self) -> None:
         for index, ends in enumerate(self._ends):
             for port, serve in ((ends.proxy, self._peer), (ends.store, self._store)):
-                self._servers.append(await asyncio.start_server(self._accept(partial(serve, index)), "127.0.0.1", port))
+                accept = partial(self._accept, partial(serve, index))
+                self._servers.append(await asyncio.start_server(accept, "127.0.0.1", port))
 
     def close(self) -> None:
         for server in self._servers:
@@ -91,15 +90,13 @@ class Links:
             direction.change(cut=False, delay=seconds)
 
     def mend(self, component: str, member: int) -> None:
-        for direction in self._of(component, member):
-            direction.change(cut=False)
+        self.delay(component, member, 0.0)
 
     def heal(self) -> None:
         for direction in [*self._peers.values(), *(direction for pair in self._stores.values() for direction in pair)]:
             direction.change(cut=False)
 
     def as_list(self) -> list[str]:
-        """Describes the link directions that are cut or delayed."""
         directions = {f"{STORE}-{a} to {STORE}-{b}": direction for (a, b), direction in self._peers.items()}
         for index, (forth, back) in self._stores.items():
             directions[f"{SERVER}-{index} to {STORE}-{index}"] = forth
@@ -120,13 +117,10 @@ class Links:
         problem = "the traffic of this component cannot be cut or delayed"
         raise UsageError(problem, value=component, allowed=[STORE, SERVER])
 
-    def _accept(self, serve: Callable[..., Any]) -> Callable[..., Any]:
-        def accepted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            task = asyncio.ensure_future(self._guarded(serve, reader, writer))
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
-
-        return accepted
+    def _accept(self, serve: Callable[..., Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.ensure_future(self._guarded(serve, reader, writer))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     @staticmethod
     async def _guarded(serve: Callable[..., Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -37,8 +37,6 @@ def connect(kubeconfig: Path, private: Path) -> Client:
 
 
 class Nodes:
-    """The nodes of one cluster, by way of its API."""
-
     def __init__(self, client: Client) -> None:
         self._client = client
 
@@ -50,7 +48,6 @@ class Nodes:
             self._client.request("POST", "/api/v1/nodes", body=body)
 
     def ready(self) -> list[str]:
-        """The names of those that are Ready and take pods."""
         items = self._client.get("/api/v1/nodes")["items"]
         return [node["metadata"]["name"] for node in items if accepts_pods(node)]
 

@@ -27,14 +27,12 @@ _Gates = Annotated[Words, AfterValidator(lambda gates: _all_match(gates, _GATE, 
 _Flags = Annotated[Words, AfterValidator(lambda args: _all_match(args, _FLAG, "flag=value", prefix="--"))]
 
 
-def _dashes(name: str) -> str:
-    return name.replace("_", "-")
-
-
 class LocalOptions(BaseModel):
     """The options of one local cluster. Lists are written ``a+b`` on a command line."""
 
-    model_config = ConfigDict(extra="forbid", frozen=True, alias_generator=_dashes, populate_by_name=True)
+    model_config = ConfigDict(
+        extra="forbid", frozen=True, alias_generator=lambda name: name.replace("_", "-"), populate_by_name=True
+    )
 
     members: int = Field(1, ge=1, le=5, description="control-plane members, each an etcd and an API server")
     nodes: int = Field(3, ge=0, le=1000, description="simulated nodes (KWOK)")
@@ -56,8 +54,7 @@ class LocalOptions(BaseModel):
     scheduler_args: _Flags = Field((), description="extra flags for kube-scheduler")
     etcd_args: _Flags = Field((), description="extra flags for etcd, such as quota-backend-bytes=16777216")
     links: bool = Field(
-        False,  # noqa: FBT003
-        description="route traffic between members through proxies that can drop or delay it",
+        default=False, description="route traffic between members through proxies that can drop or delay it"
     )
     leader_elect: bool = Field(True, description="leader election of controller managers and schedulers")  # noqa: FBT003
     audit: Literal["none", "silent", "metadata", "request", "requestresponse"] = Field(
@@ -84,8 +81,7 @@ class LocalOptions(BaseModel):
     def _is_version(cls, value: str) -> str:
         if not value:
             return value
-        match = _VERSION.match(value)
-        if not match:
+        if not (match := _VERSION.match(value)):
             raise ValueError(f"{value!r} is not a valid version; write it as {DEFAULT_KUBERNETES}")
         return match[1]
 
@@ -98,15 +94,13 @@ class LocalOptions(BaseModel):
 
     @model_validator(mode="after")
     def _on_or_off(self) -> LocalOptions:
-        conflicting = set(self.admission_on) & set(self.admission_off)
-        if conflicting:
+        if conflicting := set(self.admission_on) & set(self.admission_off):
             raise ValueError(f"admission plugins are both enabled and disabled: {', '.join(sorted(conflicting))}")
         return self
 
 
 def _all_match(texts: tuple[str, ...], pattern: re.Pattern[str], like: str, prefix: str = "") -> tuple[str, ...]:
     texts = tuple(text.removeprefix(prefix) for text in texts)
-    invalid = [text for text in texts if not pattern.match(text)]
-    if invalid:
+    if invalid := [text for text in texts if not pattern.match(text)]:
         raise ValueError(f"{', '.join(map(repr, invalid))}: write {like}")
     return texts

@@ -25,8 +25,6 @@ BLOCK = 200
 
 @dataclass
 class Hold:
-    """Ports and the open, locked files that hold them."""
-
     folder: Path
     files: dict[int, int]
     """Port → file descriptor."""
@@ -90,13 +88,11 @@ def _candidates(folder: Path) -> list[int]:
 def _take(hold: Hold, port: int) -> bool:
     path = hold.folder / f"{port}.lock"
     fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    if not _locked(fd, path):
-        os.close(fd)
-        return False
-    if bindable(port):
-        hold.files[port] = fd
-        return True
-    path.unlink()
+    if _locked(fd, path):
+        if bindable(port):
+            hold.files[port] = fd
+            return True
+        path.unlink()
     os.close(fd)
     return False
 
@@ -110,7 +106,6 @@ def _locked(fd: int, path: Path) -> bool:
 
 
 def bindable(port: int) -> bool:
-    """Whether nothing listens there on 127.0.0.1."""
     with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

@@ -42,19 +42,14 @@ class Child:
         return self.program is not None and self.program.code is None
 
     def start(self) -> None:
-        """Starts the program unless it runs."""
         self.wanted, self.frozen, self.restart = True, False, None
         if self.running:
             return
-        base = {key: os.environ[key] for key in ("PATH", "LANG", "SSL_CERT_FILE") if key in os.environ}
+        env = {key: os.environ[key] for key in ("PATH", "LANG", "SSL_CERT_FILE") if key in os.environ}
+        env |= {"GOGC": "250", **self.env}  # their heaps are small, so Go would collect very often
+        log, hostname = Path(self.log), self.hostname or None
         self.program = processes.start(
-            self.argv,
-            log=Path(self.log),
-            env={**base, "GOGC": "250", **self.env},  # their heaps are small, so Go would collect very often
-            cwd=Path(self.log).parent,
-            die_with_parent=True,
-            detached=True,
-            hostname=self.hostname or None,
+            self.argv, log=log, env=env, cwd=log.parent, die_with_parent=True, detached=True, hostname=hostname
         )
 
     def look(self) -> bool:

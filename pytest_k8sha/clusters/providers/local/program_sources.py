@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+import os
+import re
 import shutil
 import threading
 from collections.abc import Callable
@@ -10,18 +13,59 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local import build, conda, download
+from pytest_k8sha.clusters.providers.local.commands import ETCDCTL, ETCDUTL, KUBECTL
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
-from pytest_k8sha.core import files
+from pytest_k8sha.core import files, processes
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable, WaitTimeout
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.local.components import Family
-    from pytest_k8sha.clusters.providers.local.versions import Versions
     from pytest_k8sha.core.settings import Settings
 
 NO_DOWNLOAD = "none"
 """The value of ``K8SHA_MIRROR`` that disables downloads."""
+_NUMBER = re.compile(r"v?(\d+\.\d+\.\d+)")
+
+
+class Versions:
+    """Caches the versions that programs report, since each query takes up to half a second. ``memory`` is a file that
+    all processes of one cache share."""
+
+    def __init__(self, memory: Path) -> None:
+        self._memory = memory
+
+    def of(self, path: Path) -> str:
+        """Raises `ProgramUnavailable` for a program that does not run or does not report its version."""
+        stat = path.stat()
+        stamp = f"{path.resolve()}:{stat.st_size}:{stat.st_mtime_ns}"
+        versions = self._read()
+        if stamp not in versions:
+            versions[stamp] = _ask(path)
+            self._memory.parent.mkdir(parents=True, exist_ok=True)
+            # Of two writers at once the later one may drop what the other adds; then that program is asked again.
+            files.write(self._memory, json.dumps({**self._read(), stamp: versions[stamp]}), mode=0o644)
+        return versions[stamp]
+
+    def _read(self) -> dict[str, str]:
+        try:
+            versions: dict[str, str] = json.loads(self._memory.read_text())
+        except (OSError, ValueError):
+            return {}
+        return versions
+
+
+def _ask(path: Path) -> str:
+    if not os.access(path, os.X_OK):
+        raise ProgramUnavailable(f"{path} is not executable")
+    arguments = {ETCDCTL: ["version"], ETCDUTL: ["version"], KUBECTL: ["version", "--client"]}
+    try:
+        done = processes.run([path, *arguments.get(path.name, ["--version"])], timeout=30)
+    except (ProgramFailed, ProgramUnavailable) as error:
+        raise ProgramUnavailable(f"{path} does not run ({error.problem})") from error
+    if not (match := _NUMBER.search(done.stdout + done.stderr)):
+        raise ProgramUnavailable(f"{path} does not report its version")
+    return match[1]
 
 
 @dataclass(frozen=True)
@@ -85,7 +129,6 @@ class ProgramSources:
         raise ProgramUnavailable(problem, remedy=remedy)
 
     def folder(self, family: Family) -> Path:
-        """Where the cache keeps the family's programs in its version."""
         return self.settings.cache / "bin" / f"{family.name}-{family.version}"
 
     def _download(self, family: Family) -> Family:
@@ -107,8 +150,7 @@ class ProgramSources:
         self.progress(f"{family.name}: {client.name} is installing {family.package}{family.range} from {conda.CHANNEL}")
         try:
             programs = conda.install(client, family, scratch, pace)
-            missing = [name for name in family.programs if not (programs / name).exists()]
-            if missing:
+            if missing := [name for name in family.programs if not (programs / name).exists()]:
                 raise ProgramUnavailable(f"{family.package} of {conda.CHANNEL} has no {', '.join(missing)}")
             installed = family.pinned(self.versions.of(programs / family.programs[0]))
             if not family.takes(installed.version):

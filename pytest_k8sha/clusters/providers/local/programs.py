@@ -17,22 +17,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.commands import APISERVER, PROGRAMS
-from pytest_k8sha.clusters.providers.local.components import (
-    CLIENT,
-    KUBERNETES,
-    NODES,
-    STORE,
-    STORE_TOOLS,
-    Family,
-    parts,
-)
-from pytest_k8sha.clusters.providers.local.program_sources import ProgramSources
-from pytest_k8sha.clusters.providers.local.versions import Versions
+from pytest_k8sha.clusters.providers.local.components import CLIENT, KUBERNETES, NODES, STORE, STORE_TOOLS, parts
+from pytest_k8sha.clusters.providers.local.program_sources import ProgramSources, Versions
 from pytest_k8sha.core import wait
 from pytest_k8sha.core.errors import ProgramUnavailable
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.clusters.providers.local.components import Family
     from pytest_k8sha.core.settings import Settings
 
 ETCD_VERSION, KWOK_VERSION = STORE.version, NODES.version
@@ -41,8 +33,6 @@ _LONGEST_WAIT = 7200.0
 
 @dataclass(frozen=True)
 class InstalledProgram:
-    """A program, its version, and where it came from."""
-
     name: str
     path: Path
     version: str
@@ -88,7 +78,10 @@ class Finder:
             if isinstance(answer, Exception):
                 raise answer
             programs |= answer
-        self._explain_version(programs[APISERVER])
+        if (server := programs[APISERVER]).version != self.kubernetes:
+            newest = "this is the newest one available without a long build"
+            why = f"{server.source} has this one" if server.named else newest
+            self.progress(f"Kubernetes {server.version}: no version was requested, and {why}")
         return {name: programs[name] for name in PROGRAMS}
 
     def prepare(self) -> None:
@@ -125,21 +118,18 @@ class Finder:
         """Returns a matching set of a family's installed binaries: those in a folder that the user names and others of
         their version; else the newest version that is complete."""
         candidates = {name: self._candidates(name, family) for name in family.programs}
-        preferred = [copy.version for copies in candidates.values() for copy in copies if copy.named]
-        if preferred:
+        if preferred := [copy.version for copies in candidates.values() for copy in copies if copy.named]:
             version = preferred[0]
         else:
             versions = ({p.version for p in copies if family.takes(p.version)} for copies in candidates.values())
             version = max(set.intersection(*versions), key=parts, default="")
         programs = {}
-        for name, installations in candidates.items():
-            for installation in installations:
-                if installation.named or installation.version == version:
-                    programs[name] = replace(installation, notes=tuple(self.notes[name]))
+        for name, copies in candidates.items():
+            for copy in copies:
+                if copy.named or copy.version == version:
+                    programs[name] = replace(copy, notes=tuple(self.notes[name]))
                     break
-                self.notes[name].append(
-                    f"{installation.path} is {installation.version}, not {version or family.version}"
-                )
+                self.notes[name].append(f"{copy.path} is {copy.version}, not {version or family.version}")
         return programs
 
     def _candidates(self, name: str, family: Family) -> list[InstalledProgram]:
@@ -173,8 +163,7 @@ class Finder:
                 yield folder / name, variable, True
             else:
                 self.notes[name].append(f"{variable} ({folder}) has none")
-        on_path = shutil.which(name)
-        if on_path:
+        if on_path := shutil.which(name):
             yield Path(on_path), "PATH", False
         for path in sorted((self.settings.cache / "bin").glob(f"{family.name}-*/{name}")):
             yield path, "cache", False
@@ -202,23 +191,13 @@ class Finder:
                 requested = replace(family.pinned(next(iter(installed.values())).version), programs=missing)
             notes = [note for name in missing for note in self.notes[name]]
             obtained, origin = self.ways.get(requested, notes)
-            new_programs = {
-                name: replace(program, source=origin, notes=tuple(notes))
-                for name, program in self.here(obtained).items()
-            }
+            copies = self.here(obtained).items()
+            new_programs = {name: replace(copy, source=origin, notes=tuple(notes)) for name, copy in copies}
         finally:
             lock.release()
-        lacking = [name for name in missing if name not in new_programs]
-        if lacking:
+        if lacking := [name for name in missing if name not in new_programs]:
             raise ProgramUnavailable(f"{', '.join(lacking)}: the binary from {origin} is not {obtained}")
         return installed | new_programs
-
-    def _explain_version(self, server: InstalledProgram) -> None:
-        """Says why a cluster has another Kubernetes version than the newest that is supported."""
-        if server.version != self.kubernetes:
-            newest = "this is the newest one available without a long build"
-            why = f"{server.source} has this one" if server.named else newest
-            self.progress(f"Kubernetes {server.version}: no version was requested, and {why}")
 
 
 @dataclass(frozen=True)

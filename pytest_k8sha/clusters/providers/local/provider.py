@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.nodes import Nodes
     from pytest_k8sha.clusters.providers.local.programs import InstalledProgram
 
+    _Programs = Mapping[str, InstalledProgram]
+
 _STAGES = Path(__file__).parent / "stages"
 _TAIL = 2000
 _FREE_BYTES = 300 * 1024 * 1024
@@ -67,7 +69,9 @@ class LocalProvider:
 
         options = request.options
         assert isinstance(options, LocalOptions)  # noqa: S101 - the registry parses with this class
-        _check_space(request.place)
+        if (free := shutil.disk_usage(request.place).free) < _FREE_BYTES:
+            problem = f"{request.place} has {free // 2**20} MiB free, and a cluster needs {_FREE_BYTES // 2**20}"
+            raise EnvironmentFailure(problem, remedy="free up disk space, or set K8SHA_STATE to another folder")
         programs = Finder(self._settings, options.version, bool(options.kubernetes), request.progress).all()
         # Not sooner: where the programs are built first, that takes longer than any start.
         deadline = clock.Deadline(options.start_timeout)
@@ -83,11 +87,7 @@ class LocalProvider:
         raise AssertionError("the last attempt returns or raises")
 
     def _attempt(
-        self,
-        request: Request,
-        options: LocalOptions,
-        programs: Mapping[str, InstalledProgram],
-        deadline: clock.Deadline,
+        self, request: Request, options: LocalOptions, programs: _Programs, deadline: clock.Deadline
     ) -> ClusterState:
         port_count = layout.ports_needed(options.members, links=options.links)
         hold = ports.reserve(self._settings.state / "ports", port_count, first=options.port)
@@ -168,9 +168,8 @@ class LocalProvider:
                 if all(program["own_hostname"] for program in programs if program["component"] == commands.APISERVER):
                     capabilities["members:identity"] = "the system gives each API server its own hostname"
         if options.links and options.members > 1:
-            capabilities["faults:links"] = (
-                "the supervisor proxies the traffic between members, and can drop or delay it"
-            )
+            proxies = "the supervisor proxies the traffic between members, and can drop or delay it"
+            capabilities["faults:links"] = proxies
         if options.nodes:
             zones = min(options.zones, options.nodes)
             capabilities["nodes:simulated"] = f"KWOK, {options.nodes} nodes in {zones} zones"
@@ -236,9 +235,7 @@ class LocalProvider:
         members, links = int(state.options["members"]), bool(state.options.get("links"))
         return Layout.of(state.name, Path(state.place), members, state.details["ports"], links=links)
 
-    def _write(
-        self, request: Request, options: LocalOptions, programs: Mapping[str, InstalledProgram], hold: ports.Hold
-    ) -> Layout:
+    def _write(self, request: Request, options: LocalOptions, programs: _Programs, hold: ports.Hold) -> Layout:
         from pytest_k8sha.clusters.providers.local import certs, kubeconfigs
 
         plan = Layout.of(request.name, request.place, options.members, hold.ports, links=options.links)
@@ -272,14 +269,10 @@ class LocalProvider:
         entry = request.journal.intent("process", cluster=request.name, place=str(request.place), role="supervisor")
         package = Path(pytest_k8sha.__file__).parent.parent
         path = os.pathsep.join(filter(None, [str(package), os.environ.get("PYTHONPATH")]))
-        started = processes.start(
-            [sys.executable, "-m", _SUPERVISOR, request.place],
-            log=layout.supervisor_log(request.place),
-            env={**os.environ, "PYTHONPATH": path},
-            cwd=request.place,
-            detached=True,
-            pass_fds=list(hold.files.values()),
-        )
+        argv: list[str | Path] = [sys.executable, "-m", _SUPERVISOR, request.place]
+        log, env = layout.supervisor_log(request.place), {**os.environ, "PYTHONPATH": path}
+        locks = list(hold.files.values())
+        started = processes.start(argv, log=log, env=env, cwd=request.place, detached=True, pass_fds=locks)
         request.journal.made(entry, pid=started.id.pid, created=started.id.created)
         started.forget()  # it outlives this object, and with `k8sha up` this process
         return started
@@ -289,7 +282,7 @@ class LocalProvider:
         plan: Layout,
         supervisor: processes.ProcessId,
         options: LocalOptions,
-        programs: Mapping[str, InstalledProgram],
+        programs: _Programs,
         deadline: clock.Deadline,
     ) -> dict[str, float]:
         from pytest_k8sha.clusters.kube.etcd import Etcd
@@ -337,13 +330,8 @@ class LocalProvider:
 
 def _ends(member: Member) -> dict[str, Any]:
     """The arguments of `links.MemberPorts`."""
-    return {
-        "address": member.advertised,
-        "proxy": member.peer_proxy,
-        "store": member.store_proxy,
-        "peer": member.etcd_peer,
-        "client": member.etcd_client,
-    }
+    proxies = {"proxy": member.peer_proxy, "store": member.store_proxy}
+    return {"address": member.advertised, **proxies, "peer": member.etcd_peer, "client": member.etcd_client}
 
 
 def _supervisor(state: ClusterState) -> processes.ProcessId:
@@ -368,21 +356,10 @@ def _end(folder: Path, supervisor: processes.ProcessId) -> None:
     supervisor.collect()
 
 
-def _check_space(folder: Path) -> None:
-    free = shutil.disk_usage(folder).free
-    if free < _FREE_BYTES:
-        problem = f"{folder} has {free // 2**20} MiB free, and a cluster needs {_FREE_BYTES // 2**20}"
-        raise EnvironmentFailure(problem, remedy="free up disk space, or set K8SHA_STATE to another folder")
-
-
 def _tails(folder: Path) -> dict[Path, str]:
-    """The ends of the logs that have anything to say."""
-    tails = {}
-    for path in sorted((folder / "logs").glob("*.log")):
-        text = path.read_bytes()[-_TAIL:].decode("utf-8", "replace").strip()
-        if text:
-            tails[path] = text
-    return tails
+    logs = sorted((folder / "logs").glob("*.log"))
+    tails = {path: path.read_bytes()[-_TAIL:].decode("utf-8", "replace").strip() for path in logs}
+    return {path: text for path, text in tails.items() if text}
 
 
 def _port_was_taken(logs: Iterable[str]) -> bool:

@@ -79,7 +79,6 @@ class Supervisor:
         self._tasks: set[asyncio.Task[Any]] = set()
 
     async def run(self) -> None:
-        """Runs until the cluster is taken down."""
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._down.set)
@@ -89,7 +88,8 @@ class Supervisor:
             self._begin(_STORE)
             if not self._plan["etcd_only"]:
                 self._begin(_SERVER)
-            server = await self._listen()
+            with files.socket_address(layout.socket_file(self._place)) as address:
+                server = await asyncio.start_unix_server(self._serve, address)
             self._watch_owner()
             if self._balancer:
                 await self._balancer.open()
@@ -116,11 +116,14 @@ class Supervisor:
         problems = self._readiness
         try:
             while any(problems.values()):
-                await self._step(deadline, "; ".join(sorted(set(filter(None, problems.values())))))
+                if self._settled.is_set():
+                    raise TimeoutError(self._failure)
+                if deadline.passed:
+                    raise TimeoutError("; ".join(sorted(set(filter(None, problems.values())))))
+                await asyncio.sleep(0.03)
                 waiting = [port for port in self._members if problems[port]]
-                answers = await asyncio.gather(
-                    *(self._prober.ready(port, _STARTUP_PROBE_TIMEOUT, keep=True) for port in waiting)
-                )
+                probes = (self._prober.ready(port, _STARTUP_PROBE_TIMEOUT, keep=True) for port in waiting)
+                answers = await asyncio.gather(*probes)
                 for port, text in zip(waiting, answers, strict=True):
                     problems[port] = text
                     self._mark(port, healthy=not text)
@@ -138,8 +141,7 @@ class Supervisor:
         """Starts the API clients once, for the first member that is ready. The controllers of the other members are
         standbys, and start with the command ``heal``."""
         answers = enumerate(self._readiness.values())  # with the status 500, a server knows the roles already
-        ready = (index for index, answer in answers if not answer or answer.startswith("HTTP/1.1 500 "))
-        first = next(ready, None)
+        first = next((index for index, answer in answers if not answer or answer.startswith("HTTP/1.1 500 ")), None)
         if first is None:
             return
         if not self._has_clients:
@@ -168,13 +170,6 @@ class Supervisor:
 
     def _starts(self, member: int) -> bool:
         return bool(self._readiness[self._members[member]]) and not self._settled.is_set()
-
-    async def _step(self, deadline: clock.Deadline, state: str) -> None:
-        if self._settled.is_set():
-            raise TimeoutError(self._failure)
-        if deadline.passed:
-            raise TimeoutError(state)
-        await asyncio.sleep(0.03)
 
     def _fail(self, failure: str) -> None:
         if not self._settled.is_set():
@@ -277,16 +272,10 @@ class Supervisor:
         self._hold.release()
         self._gone.set()
 
-    async def _listen(self) -> asyncio.Server:
-        with files.socket_address(layout.socket_file(self._place)) as address:
-            return await asyncio.start_unix_server(self._serve, address)
-
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(OSError):
-            order: dict[str, Any] = {}
             try:
-                order = json.loads(await reader.readline())
-                answer = await self._handle(order)
+                answer = await self._handle(json.loads(await reader.readline()))
             except (K8shaError, ValueError, KeyError) as error:
                 answer = {"error": str(error)}
             writer.write(json.dumps(answer).encode() + b"\n")
@@ -310,51 +299,43 @@ class Supervisor:
                 for child in self._children:
                     child.thaw()
                     child.start()
-            case "start" | "stop" | "kill" | "freeze" | "thaw" as op:
-                await self._change(op, self._find(order))
+            case "start":
+                child = self._find(order)
+                child.thaw()
+                child.start()
+            case "stop" | "kill" as op:
+                child = self._find(order)
+                await child.end(_GRACE if op == "stop" else 0)
+                self._leave_out(child)
+            case "freeze":
+                self._find(order).freeze()
+            case "thaw":
+                self._find(order).thaw()
             case "flag":
                 child, prefix = self._find(order), f"--{order['name']}="
                 child.argv = [prefix + order["value"] if text.startswith(prefix) else text for text in child.argv]
-            case "cut" | "mend" | "delay" as op:
-                self._change_link(op, order)
+            case "cut":
+                self._proxies().cut(order["component"], order["member"])
+            case "delay":
+                self._proxies().delay(order["component"], order["member"], float(order["seconds"]))
+            case "mend":
+                self._proxies().mend(order["component"], order["member"])
             case op:
                 raise UsageError("unknown command", value=op)
         return self._status()
 
-    async def _change(self, op: str, child: Child) -> None:
-        match op:
-            case "start":
-                child.thaw()
-                child.start()
-            case "stop" | "kill":
-                await child.end(_GRACE if op == "stop" else 0)
-                self._leave_out(child)
-            case "freeze":
-                child.freeze()
-            case _:
-                child.thaw()
-
-    def _change_link(self, op: str, order: dict[str, Any]) -> None:
+    def _proxies(self) -> Links:
         if self._links is None:
             problem = "traffic between the members of this cluster is not proxied"
             raise UsageError(problem, remedy="create the cluster with links=true")
-        match op:
-            case "cut":
-                self._links.cut(order["component"], order["member"])
-            case "delay":
-                self._links.delay(order["component"], order["member"], float(order["seconds"]))
-            case _:
-                self._links.mend(order["component"], order["member"])
+        return self._links
 
     def _find(self, order: dict[str, Any]) -> Child:
         for child in self._children:
             if child.component == order["component"] and child.member == order["member"]:
                 return child
-        raise UsageError(
-            "no such program in this cluster",
-            value=f"{order['component']}-{order['member']}",
-            allowed=[child.name for child in self._children],
-        )
+        name, names = f"{order['component']}-{order['member']}", [child.name for child in self._children]
+        raise UsageError("no such program in this cluster", value=name, allowed=names)
 
     def _status(self) -> dict[str, Any]:
         return {
@@ -368,7 +349,6 @@ class Supervisor:
 
 
 def main(folder: Path) -> None:
-    """Runs the cluster whose plan lies in ``folder``."""
     plan = json.loads(layout.plan_file(folder).read_text())
     asyncio.run(Supervisor(folder, plan).run())
 

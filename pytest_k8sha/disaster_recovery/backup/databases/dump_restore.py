@@ -74,7 +74,6 @@ class Table:
         return _hashes(Counter(self.sample) & Counter(later.sample))
 
     def lacks(self, expected: Counter[str]) -> int:
-        """Returns how many of the expected rows are missing from this table."""
         return (expected - _hashes(Counter(self.sample))).total()
 
 
@@ -87,10 +86,7 @@ def sample_width(rows: int) -> int:
 
 
 def _hashes(sample: Counter[str]) -> Counter[str]:
-    hashes: Counter[str] = Counter()
-    for row, count in sample.items():
-        hashes[row.partition(":")[0]] += count
-    return hashes
+    return Counter(row.partition(":")[0] for row in sample.elements())
 
 
 class ScratchServer(Protocol):

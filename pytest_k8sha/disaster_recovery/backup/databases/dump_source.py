@@ -21,13 +21,9 @@ if TYPE_CHECKING:
 
 def candidates(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> list[DumpRestore]:
     """Returns the databases of the plan's namespace that the dump may come from, and that support a trial restore."""
-    return [
-        database
-        for database in operators.discover(cluster, [plan.namespace], declared)
-        if isinstance(database, DumpRestore)
-        and plan.system in {"", database.name, _full_name(database)}
-        and database.is_dump_source()
-    ]
+    databases = operators.discover(cluster, [plan.namespace], declared)
+    restorable = (database for database in databases if isinstance(database, DumpRestore))
+    return [each for each in restorable if plan.system in {"", each.name, _full_name(each)} and each.is_dump_source()]
 
 
 def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Object) -> DumpRestore:

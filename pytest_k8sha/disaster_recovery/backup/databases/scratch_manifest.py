@@ -116,5 +116,4 @@ def _writer(job: Object, claim: str) -> Object:
 
 
 def claim_of(volume: Object) -> str:
-    """Returns the claim that a pod's volume names, or an empty string."""
     return str((volume.get("persistentVolumeClaim") or {}).get("claimName", ""))

@@ -9,16 +9,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.execute import execute, upload
+from pytest_k8sha.clusters.kube.execute import Executed, execute, upload
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.disaster_recovery.backup.databases import scratch_manifest, unpack
+from pytest_k8sha.disaster_recovery.backup.databases import scratch_manifest
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, read_script
 from pytest_k8sha.disaster_recovery.backup.databases.dump_source import job_pod_spec
-from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import StoredFile
+from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import Dump, DumpBucket, StoredFile
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_manifest import FILES, SERVER, claim_of
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME, temporary_object
 from pytest_k8sha.disaster_recovery.databases.client_session import COMMAND_NOT_FOUND
@@ -27,10 +27,8 @@ from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.execute import Executed
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, StoredDumpRestore
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import Dump, DumpBucket
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 START_TIMEOUT = 300.0
@@ -57,6 +55,12 @@ _RECEIVE = f'cd {HOME} && mkdir -p "$(dirname "$1")" && head -c "$2" > "$1" && w
 _OWNERS = """
 for folder in /proc/[0-9]*; do read -r name < $folder/comm && stat -c "%u %g $name" $folder; done 2> /dev/null; true
 """
+EMPTY, DAMAGED, NO_PROGRAM, NO_SPACE = 95, 96, 97, 98
+"""The exit codes of `UNPACK`. For `DAMAGED` and `NO_PROGRAM` it prints the program."""
+
+UNPACK = read_script(__file__, "unpack.sh", NO_SPACE=NO_SPACE, DAMAGED=DAMAGED, NO_PROGRAM=NO_PROGRAM, EMPTY=EMPTY)
+"""Replaces ``dump`` in the current directory with its content. The format is recognized by its first bytes, because
+names mislead. tar accepts an archive that ends between two files, so its two final blocks of zeros are checked."""
 
 
 class BadDump(Inconclusive):
@@ -89,7 +93,6 @@ class ScratchPod:
         return [StoredFile(match[3], int(match[2]), int(match[1])) for match in matches if match], float(now)
 
     def copy(self, dump: Dump) -> None:
-        """Copies a dump from the claim."""
         done = self._run(FILES, "copy", _COPY, dump.path)
         if done.code:
             raise Inconclusive(f"{dump} cannot be copied from the claim: {done.stdout.strip()[-300:]}")
@@ -109,7 +112,7 @@ class ScratchPod:
 
     def inspect(self) -> dict[str, str]:
         """Unpacks the dump and verifies that it is complete. Returns what `DumpScripts.inspect` printed, by key."""
-        raise_for_unpacking(self._run(FILES, "unpack", unpack.UNPACK))
+        raise_for_unpacking(self._run(FILES, "unpack", UNPACK))
         done = self._run(SERVER, "inspect", self.scripts.inspect)
         if done.code == INCOMPLETE:
             raise BadDump("is truncated or damaged: its end marker or checksum is missing or wrong", "dump-truncated")
@@ -133,7 +136,6 @@ class ScratchPod:
             raise Inconclusive(f"no server could be started for the dump: {done.stdout.strip()[-500:]}")
 
     def load(self) -> tuple[str, int]:
-        """Loads the dump. Returns what `load_errors` returns."""
         return load_errors(self._run(SERVER, "load", self.scripts.load), self.scripts)
 
     def _time_left(self) -> float:
@@ -152,17 +154,17 @@ class ScratchPod:
 
 
 def raise_for_unpacking(done: Executed) -> None:
-    """Raises `BadDump` or `Inconclusive` unless `unpack.UNPACK` succeeded."""
+    """Raises `BadDump` or `Inconclusive` unless `UNPACK` succeeded."""
     name = done.stdout.strip().rpartition("\n")[2]
-    if done.code == unpack.EMPTY:
+    if done.code == EMPTY:
         raise BadDump("is empty once it is unpacked", "dump-empty")
-    if done.code == unpack.DAMAGED:
+    if done.code == DAMAGED:
         raise BadDump(f"is truncated or damaged: {name} cannot unpack it to its end", "dump-truncated")
-    if done.code == unpack.NO_PROGRAM:
+    if done.code == NO_PROGRAM:
         remedy = "set `image` of the application in the restore plan to one that has it"
         raise Inconclusive(f"the image has no {name} to unpack it with", remedy=remedy)
     if done.code:
-        problem = "the disk is full" if done.code == unpack.NO_SPACE else f"exit code {done.code}"
+        problem = "the disk is full" if done.code == NO_SPACE else f"exit code {done.code}"
         raise Inconclusive(f"it could not be unpacked: {problem}")
 
 
@@ -200,16 +202,11 @@ def running(
     member = Server(cluster, namespace, name_of(source), database.container(name_of(source)))
     scripts = database.dump_scripts(member.pod)
     programs = scripts.programs or (database.engine.programs if isinstance(database, PodDatabase) else ())
-    manifest = scratch_manifest.pod(
-        name,
-        plan,
-        source["spec"],
-        member.container,
-        user=_server_user(member, programs),
-        job=job_pod_spec(cluster.resource("batch/v1", "CronJob").get(plan.cronjob, namespace)) if claim else None,
-        claim=claim,
-        node=_attached_node(cluster, namespace, claim) if claim else "",
-    )
+    user = _server_user(member, programs)
+    job = job_pod_spec(cluster.resource("batch/v1", "CronJob").get(plan.cronjob, namespace)) if claim else None
+    node = _attached_node(cluster, namespace, claim) if claim else ""
+    spec, container = source["spec"], member.container
+    manifest = scratch_manifest.pod(name, plan, spec, container, user=user, job=job, claim=claim, node=node)
     policies = cluster.resource("networking.k8s.io/v1", "NetworkPolicy")
     with (
         temporary_object(policies, scratch_manifest.network_policy(name), namespace),

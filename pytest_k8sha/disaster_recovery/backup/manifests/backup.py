@@ -65,7 +65,6 @@ class Key:
 
     @property
     def place(self) -> str:
-        """``NAMESPACE/NAME``, or the name alone."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
     def __str__(self) -> str:
@@ -123,16 +122,12 @@ def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
             problems[f"{kind.kind}.{kind.group}"] = str(error).splitlines()[0]
             return []
 
-    objects_by_key = {Key.of(obj): obj for items in parallel_map(list_kind, kinds, workers=AT_ONCE) for obj in items}
-    live_namespaces = {
-        key.name for key, obj in objects_by_key.items() if key.qualified == "Namespace" and not is_being_deleted(obj)
-    }
+    objects = {Key.of(obj): obj for items in parallel_map(list_kind, kinds, workers=AT_ONCE) for obj in items}
     if "Namespace." not in problems:
         # Objects in a terminating namespace will be deleted, even without a deletionTimestamp.
-        objects_by_key = {
-            key: obj for key, obj in objects_by_key.items() if not key.namespace or key.namespace in live_namespaces
-        }
-    return without_computed_endpoints(objects_by_key), problems
+        live = {key.name for key, obj in objects.items() if key.qualified == "Namespace" and not is_being_deleted(obj)}
+        objects = {key: obj for key, obj in objects.items() if not key.namespace or key.namespace in live}
+    return without_computed_endpoints(objects), problems
 
 
 def without_computed_endpoints(objects: Mapping[Key, Object]) -> dict[Key, Object]:
@@ -168,11 +163,9 @@ def make(cluster: Cluster, target: Path) -> Backup:
     started = _time(cluster)
     objects, problems = inventory(cluster)
     if problems:
-        raise UsageError(
-            f"{len(problems)} kinds could not be read, so no backup was created: "
-            + "; ".join(f"{name}: {reason}" for name, reason in sorted(problems.items())),
-            remedy="grant this identity permission to list them",
-        )
+        reasons = "; ".join(f"{name}: {reason}" for name, reason in sorted(problems.items()))
+        problem = f"{len(problems)} kinds could not be read, so no backup was created: {reasons}"
+        raise UsageError(problem, remedy="grant this identity permission to list them")
     if all(normalize.skipped(obj) for obj in objects.values()):
         raise NotEvaluated(f"the cluster {cluster.name} has only the default objects, so there is nothing to back up")
     target.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -65,18 +65,16 @@ def compare(
     whole group), with the reason. Missing objects of those kinds are unknown."""
     completeness, unlisted = Completeness(), unlisted or {}
     for key, obj in expected.items():
-        other = actual.get(key)
         if rule := normalize.skipped(obj):
             completeness.classes[key] = (Class.SKIPPED, rule)
-        elif other is None:
-            reason = unlisted.get(f"{key.kind}.{key.group}") or unlisted.get(f"*.{key.group}", "")
-            completeness.classes[key] = (
-                (Class.UNKNOWN, f"it could not be read: {reason}") if reason else (Class.MISSING, "not found")
-            )
-        else:
+        elif (other := actual.get(key)) is not None:
             completeness.classes[key] = _classify(obj, other)
             if (obj.get("metadata") or {}).get("ownerReferences") and not other["metadata"].get("ownerReferences"):
                 completeness.orphans.append(key)
+        elif reason := unlisted.get(f"{key.kind}.{key.group}") or unlisted.get(f"*.{key.group}"):
+            completeness.classes[key] = (Class.UNKNOWN, f"it could not be read: {reason}")
+        else:
+            completeness.classes[key] = (Class.MISSING, "not found")
     for key, obj in actual.items():
         if key not in expected and not normalize.skipped(obj):
             completeness.classes[key] = (Class.EXTRA, "it has no counterpart in the backup")

@@ -32,15 +32,7 @@ _RETRY_TIMEOUT = 15.0
 UNKNOWN_FIELD = "failed to create typed patch object"
 """The message of server-side apply for an unknown field (``structured-merge-diff``). It comes with status 500."""
 
-_SERVER_FIELDS = (
-    "uid",
-    "resourceVersion",
-    "generation",
-    "creationTimestamp",
-    "selfLink",
-    "managedFields",
-    "ownerReferences",
-)
+_SERVER_FIELDS = {*normalize.METADATA} - {"generateName", "deletionTimestamp", "deletionGracePeriodSeconds"}
 """The ``metadata`` fields that are removed before an object is applied."""
 
 
@@ -54,7 +46,6 @@ class Restored:
     unanswered: dict[Key, str] = field(default_factory=dict)
 
     def put(self, key: Key, error: K8shaError | None) -> None:
-        """Records whether an object was restored."""
         if error is None:
             self.applied += 1
             return
@@ -73,7 +64,12 @@ def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Res
     Raises `UsageError`, before changing anything, if k8sha did not create the cluster, if its impact ceiling is below
     *disrupt*, if the rules exclude every object, or, without ``overwrite``, if it already has an object of the backup.
     """
-    _may(cluster)
+    if not cluster.state.made or cluster.ceiling < Impact.DISRUPT:
+        origin = "" if cluster.state.made else "was not created by k8sha and "
+        raise UsageError(
+            f"the cluster {cluster.name} {origin}has the impact ceiling {cluster.ceiling}; refusing to restore into it",
+            remedy="restore into a cluster that `k8sha up` created",
+        )
     restorable = {key: obj for key, obj in backup.objects.items() if not normalize.skipped(obj)}
     if not restorable:
         left = "; ".join(f"{key}: {normalize.skipped(obj)}" for key, obj in sorted(backup.objects.items())[:3])
@@ -82,8 +78,7 @@ def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Res
     if not overwrite:
         current, _ = inventory(cluster)
         # Objects that every cluster creates, such as the default ServiceAccount, are not conflicts.
-        present = sorted(key for key in restorable if key in current and not normalize.skipped(current[key]))
-        if present:
+        if present := sorted(key for key in restorable if key in current and not normalize.skipped(current[key])):
             raise UsageError(
                 f"the cluster {cluster.name} already holds {len(present)} objects of the backup, such as {present[0]}",
                 remedy="restore into a new cluster, or allow changes to existing objects (--overwrite)",
@@ -149,29 +144,14 @@ def clean(obj: Mapping[str, Any]) -> Object:
     return cleaned
 
 
-def _may(cluster: Cluster) -> None:
-    if not cluster.state.made or cluster.ceiling < Impact.DISRUPT:
-        origin = "" if cluster.state.made else "was not created by k8sha and "
-        raise UsageError(
-            f"the cluster {cluster.name} {origin}has the impact ceiling {cluster.ceiling}; refusing to restore into it",
-            remedy="restore into a cluster that `k8sha up` created",
-        )
-
-
 def _apply(cluster: Cluster, key: Key, obj: Object) -> tuple[Key, K8shaError | None]:
     """Applies one object. Returns the error if that fails."""
     query = {"fieldManager": FIELD_MANAGER, "force": "true", "fieldValidation": "Strict"}
     try:
-        kind = cluster.client.discovery.find(obj["apiVersion"], key.kind)
-        path = kind.path(key.namespace, key.name)
-
-        def send() -> bool:
-            cluster.client.request(
-                "PATCH", path, query=query, body=clean(obj), content_type="application/apply-patch+yaml"
-            )
-            return True
-
-        eventually(send, what=f"{key} is applied", timeout=_RETRY_TIMEOUT)
+        path = cluster.client.discovery.find(obj["apiVersion"], key.kind).path(key.namespace, key.name)
+        send = partial(cluster.client.request, "PATCH", path, query=query, content_type="application/apply-patch+yaml")
+        goal = f"{key} is applied"
+        eventually(lambda: send(body=clean(obj)), what=goal, timeout=_RETRY_TIMEOUT, accept=lambda _: True)
     except K8shaError as error:
         return key, error
     return key, None
@@ -190,9 +170,8 @@ def _await_kinds(cluster: Cluster, applied: Mapping[Key, Object], restored: Rest
     served = []
     for key, obj in applied.items():
         try:
-            conditions = eventually(
-                partial(settled, key.name), what=f"{key} is established", timeout=_ESTABLISHED_TIMEOUT
-            )
+            goal = f"{key} is established"
+            conditions = eventually(partial(settled, key.name), what=goal, timeout=_ESTABLISHED_TIMEOUT)
             if conditions["Established"]["status"] == "True":
                 served.append(obj)
                 continue

@@ -104,7 +104,6 @@ def digest(tree: Mapping[str, Entry]) -> str:
 
 
 def differences(expected: Mapping[str, Entry], restored: Mapping[str, Entry]) -> list[str]:
-    """Describes the missing, changed and extra entries of a restored tree."""
     messages = []
     for name in sorted(expected.keys() | restored.keys()):
         before, other = expected.get(name), restored.get(name)

@@ -100,11 +100,9 @@ class Guarded:
         """Raises `ImpactRefused` before any command is sent."""
         for name, cluster in self._clusters.items():
             if cluster.ceiling < Impact.DISRUPT:
-                raise ImpactRefused(
-                    f"{action} has the impact disrupt, above the ceiling of {name}; the command was not sent",
-                    value=str(cluster.ceiling),
-                    remedy=f"allow it for this cluster by name: --k8sha-cluster {name}=…,ceiling=disrupt",
-                )
+                problem = f"{action} has the impact disrupt, above the ceiling of {name}; the command was not sent"
+                remedy = f"allow it for this cluster by name: --k8sha-cluster {name}=…,ceiling=disrupt"
+                raise ImpactRefused(problem, value=str(cluster.ceiling), remedy=remedy)
 
 
 def status_of(text: str, names: Collection[str], source: str) -> Status:

@@ -50,10 +50,9 @@ def _call(url: str, timeout: float, method: str, headers: Mapping[str, str]) -> 
         reply = http_request.ask(method, url, timeout=timeout, headers=headers)
     except http_request.FAILURES as error:
         raise MechanismFailed(f"{request} got no answer: {type(error).__name__} {error}") from error
-    if reply.status >= 500:
-        raise MechanismFailed(f"{request} returned {reply.status}: {reply.text[:500]}")
     if reply.status >= 300:
-        raise SwitchRefused(f"{request} returned {reply.status}: {reply.text[:500]}")
+        failure = MechanismFailed if reply.status >= 500 else SwitchRefused
+        raise failure(f"{request} returned {reply.status}: {reply.text[:500]}")
     return reply.text
 
 

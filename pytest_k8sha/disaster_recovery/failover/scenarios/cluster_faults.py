@@ -4,7 +4,7 @@ cut the network."""
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
@@ -95,21 +95,10 @@ def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> Lo
     if missing := sorted(losses.keys() - planned):
         problem = f"the plan does not define the {missing[0]} fault for {cluster.name}"
         raise NotEvaluated(problem, remedy=f"members.{cluster.name}.{missing[0]}: {{lose: …, restore: …, shows: …}}")
-    spec = SiteOrder.model_validate(
-        {
-            "metadata": {"name": f"lose-{part.name}"},
-            # Defining a fault in the plan counts as consent to it.
-            "spec": {"action": "lose", "blastRadius": "100%", "accept": ["foreign"]},
-            "said": part.title,
-        }
-    )
-    return Losing(cluster, spec, SiteEngine(cluster, part, planned, folder))
-
-
-@dataclass
-class _ActiveFault:
-    number: int
-    loss: Loss = field(repr=False)
+    # Defining a fault in the plan counts as consent to it.
+    spec = {"action": "lose", "blastRadius": "100%", "accept": ["foreign"]}
+    order = SiteOrder.model_validate({"metadata": {"name": f"lose-{part.name}"}, "spec": spec, "said": part.title})
+    return Losing(cluster, order, SiteEngine(cluster, part, planned, folder))
 
 
 class SiteEngine(MembersEngine):
@@ -120,7 +109,7 @@ class SiteEngine(MembersEngine):
     def __init__(self, cluster: Cluster, part: Part, losses: Mapping[str, Loss], folder: Path) -> None:
         super().__init__(cluster)
         self._part, self._losses, self._plan_folder = part, losses, folder
-        self._active: list[_ActiveFault] = []
+        self._active: list[tuple[int, Loss]] = []  # each with the number of its journal entry
         self.span = (0.0, 0.0)
         """The start and end of the injection on the monotonic clock, excluding journal writes."""
 
@@ -146,7 +135,7 @@ class SiteEngine(MembersEngine):
         for name, loss in self._losses.items():
             undo_spec = {"of": ACTION, "action": loss.restore, "folder": str(self._plan_folder)}
             number = undo.begin(self._cluster, f"{name} of {self._cluster.name}", way=undo_spec, apart=True)
-            self._active.append(_ActiveFault(number, loss))
+            self._active.append((number, loss))
         faults = self._cluster.faults if self._part.components else None
         steps: list[Callable[[], Any]] = [partial(self._perform, loss.lose) for loss in self._losses.values()]
         if faults is not None:
@@ -165,17 +154,16 @@ class SiteEngine(MembersEngine):
 
     def recover(self, plan: Pinned) -> None:
         failures = []
-        for target in plan.targets:
+        for target in (target for target in plan.targets if target.member >= 0):
             try:
-                if target.member >= 0:
-                    self._cluster.faults.start(target.kind, target.member)
+                self._cluster.faults.start(target.kind, target.member)
             except K8shaError as error:
                 failures.append(f"{target}: {error}")
         while self._active:
-            active = self._active.pop()
+            number, loss = self._active.pop()
             try:
-                self._perform(active.loss.restore)
-                undo.end(self._cluster, active.number)
+                self._perform(loss.restore)
+                undo.end(self._cluster, number)
             except K8shaError as error:
                 failures.append(str(error))
         if failures:

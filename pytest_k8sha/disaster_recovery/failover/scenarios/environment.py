@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -17,7 +17,7 @@ from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Guarded, MechanismFailed, SwitchRefused
 from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
-from pytest_k8sha.disaster_recovery.failover.plan import load
+from pytest_k8sha.disaster_recovery.failover.plan import Plan, load
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertWatcher, watch_alerts
 from pytest_k8sha.disaster_recovery.failover.scenarios.ledger_detection import missing_ledger
@@ -26,11 +26,8 @@ from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism, Status
-    from pytest_k8sha.disaster_recovery.failover.plan import Plan
     from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import Losing, Part
 
 _READY_TIMEOUT = 60.0
@@ -75,7 +72,6 @@ class DrillEnvironment:
         return self.plan.names[1]
 
     def experiment(self, name: str, part: Part) -> Losing:
-        """Returns the experiment that makes a part of the member ``name`` fail."""
         return cluster_faults.experiment(self.clusters[name], self.plan.members[name], part, self.base)
 
     @cached_property
@@ -148,7 +144,6 @@ class DrillEnvironment:
         eventually(self.mechanism.status, what=condition, timeout=_READY_TIMEOUT, accept=accept)
 
     def back(self) -> Return:
-        """Fails back to the primary (see `back`)."""
         return back(self.plan, self.mechanism)
 
 

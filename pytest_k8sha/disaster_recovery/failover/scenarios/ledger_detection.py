@@ -49,10 +49,8 @@ def missing_ledger(service: Service, cluster: Cluster) -> str:
                 forget(url, _REQUEST_TIMEOUT)
             undo.end(cluster, entry)
     if service.ledger and not stored:
-        raise Inconclusive(
-            f"the plan says service.ledger: true, but {reason}",
-            remedy="make service.url accept PUT URL/BOOK/NUMBER and GET URL/BOOK, or set service.ledger: false",
-        )
+        remedy = "make service.url accept PUT URL/BOOK/NUMBER and GET URL/BOOK, or set service.ledger: false"
+        raise Inconclusive(f"the plan says service.ledger: true, but {reason}", remedy=remedy)
     return "" if stored else reason
 
 

@@ -26,12 +26,9 @@ def parts(trial: Trial) -> Rta:
     loss, first = trial.fault, trial.first
     restored, recovery = trial.given.start if trial.given else inf, trial.recovery()
     served = loss.start + recovery.hi
-    failed = [
-        sample.done
-        for outage in (trial.reads, trial.writes)
-        for sample in outage.samples
-        if loss.start <= sample.done < restored and sample.outcome not in {Outcome.OK, Outcome.MISSED}
-    ]
+    samples = [*trial.reads.samples, *trial.writes.samples]
+    during_fault = (sample for sample in samples if loss.start <= sample.done < restored)
+    failed = [sample.done for sample in during_fault if sample.outcome not in {Outcome.OK, Outcome.MISSED}]
     if not failed:
         raise Inconclusive("no user request failed, so there was nothing to recover from")
     if not recovery.bounded or served > restored:

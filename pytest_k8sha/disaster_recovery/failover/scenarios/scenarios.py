@@ -47,7 +47,8 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
             taken_over = traffic.taken_over(stage.first, fault)
             if stage.no_ledger:
                 read_back_at = clock.now() if taken_over else 0.0
-            elif traffic.served(fault) or _moved(stage, traffic):  # else there is no member to read from
+            elif traffic.served(fault) or any(ack.member == stage.second for ack in traffic.answers()):
+                # Only then is there a member to read from.
                 with suppress(WaitTimeout):
                     loss_during_fault = traffic.loss(traffic.users, span(fault))
                     read_back_at = clock.now()
@@ -85,9 +86,8 @@ def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
     Traffic continues after the allowed pause, to reveal users who were not moved.
     """
     pause, share = stage.plan.objectives.pause, stage.plan.members[stage.first].weight
-    command, member = (
-        (stage.mechanism.switch, stage.second) if action == "switch" else (stage.mechanism.drain, stage.first)
-    )
+    mechanism = stage.mechanism
+    command, member = (mechanism.switch, stage.second) if action == "switch" else (mechanism.drain, stage.first)
     with stage.served() as traffic:
         with traffic.measurement.fault(f"{action} is ordered") as mark:
             answer = _send_command(command, member)
@@ -128,7 +128,7 @@ def flap(stage: DrillEnvironment) -> Trial:
         with first_loss.running():
             fault = traffic.measurement.mark(first_loss.fault)
             _await(traffic, lambda: traffic.served(fault), timeout, "users are served again")
-        takeover, second_fault_ratio = _first_write(traffic, stage.second, fault), 0.0
+        takeover, ratio = _first_write(traffic, stage.second, fault), 0.0
         if takeover and _standby_ready(stage):  # without a ready standby, no cooldown is needed to stay
             took = takeover - fault.start
             with second_loss.running():
@@ -137,13 +137,11 @@ def flap(stage: DrillEnvironment) -> Trial:
                 hold = min(SECOND_FAULT_RATIO * took, max(0.0, left - _MARGIN))
                 goal = "the primary writes again"  # a timeout is the expected outcome
                 _await(traffic, lambda: _first_write(traffic, stage.first, second_fault), hold, goal)
-                second_fault_ratio = (clock.now() - second_fault.start) / took
+                ratio = (clock.now() - second_fault.start) / took
             _await(traffic, lambda: traffic.served(second_fault), objectives.rto, "users are served again")
         failback = _fail_back(stage, traffic)
-    reports = [first_loss.report, *([second_loss.report] if second_fault_ratio else [])]
-    return _collect_trial(
-        stage, traffic, "the network flaps", reports=reports, returned=failback, held=second_fault_ratio
-    )
+    reports = [first_loss.report, *([second_loss.report] if ratio else [])]
+    return _collect_trial(stage, traffic, "the network flaps", reports=reports, returned=failback, held=ratio)
 
 
 def _send_command(command: Callable[[str], None], member: str) -> dict[str, Any]:
@@ -158,16 +156,11 @@ def _send_command(command: Callable[[str], None], member: str) -> dict[str, Any]
 
 
 def _standby_ready(environment: DrillEnvironment) -> bool:
-    """Whether a standby becomes ready in time."""
     try:
         environment.fit(calm=False)
     except WaitTimeout:
         return False
     return True
-
-
-def _moved(environment: DrillEnvironment, traffic: Traffic) -> bool:
-    return any(ack.member == environment.second for ack in traffic.answers())
 
 
 def _first_write(traffic: Traffic, member: str, since: Fault) -> float:
@@ -195,16 +188,13 @@ def _await(traffic: Traffic, condition: Callable[[], object], timeout: float, go
 
 
 def _await_responses(traffic: Traffic, since: float, timeout: float) -> None:
-    """Waits for `MIN_RESPONSES` responses to requests sent after ``since``."""
     goal = "the pause is over, and users are served"
     _await(traffic, lambda: sum(a.invoked > since for a in traffic.answers()) >= MIN_RESPONSES, timeout, goal)
 
 
-def _collect_trial(
-    environment: DrillEnvironment, traffic: Traffic, title: str, cut: float = inf, **details: Any
-) -> Trial:
+def _collect_trial(stage: DrillEnvironment, traffic: Traffic, title: str, cut: float = inf, **details: Any) -> Trial:
     """Collects the observations after the traffic has ended. ``cut`` is when the primary's partition ended, if any."""
-    first, second, faults = environment.first, environment.second, traffic.probe.faults
+    first, second, faults = stage.first, stage.second, traffic.probe.faults
     reads, writes = traffic.probe.outage(), traffic.write_outage()
     losses, unread = {}, ""
     try:
@@ -212,15 +202,13 @@ def _collect_trial(
     except K8shaError as error:
         unread = str(error)
     acks = {name: group.acks() for name, group in traffic.sorts.items()} | {"users": traffic.answers()}
-    details |= {"no_ledger": environment.no_ledger, "by_status": traffic.by_status, "rate": traffic.rate}
+    details |= {"no_ledger": stage.no_ledger, "by_status": traffic.by_status, "rate": traffic.rate}
     summary = probes_summary.summary(traffic.probe, reads, title)
-    late = _stale_member_responses(environment, traffic, return_time(first, acks, details.get("returned")), cut)
+    late = _late_responses(stage, traffic, return_time(first, acks, details.get("returned")), cut)
     return Trial(title, first, second, faults, reads, writes, acks, losses, unread, summary, late=late, **details)
 
 
-def _stale_member_responses(
-    environment: DrillEnvironment, traffic: Traffic, failback_at: float, cut: float
-) -> dict[str, int]:
+def _late_responses(stage: DrillEnvironment, traffic: Traffic, failback_at: float, cut: float) -> dict[str, int]:
     """Counts each member's responses to direct writes after it lost the write role: the primary at the failover, the
     standby at the failback.
 
@@ -228,10 +216,8 @@ def _stale_member_responses(
     and afterwards it knows that it was replaced.
     """
     users, late = traffic.answers(), {}
-    for demoted, since, until, reachable_until in (
-        (environment.first, 0.0, failback_at, cut),
-        (environment.second, failback_at, inf, inf),
-    ):
+    terms = (stage.first, 0.0, failback_at, cut), (stage.second, failback_at, inf, inf)
+    for demoted, since, until, reachable_until in terms:
         takeover = min((a.settled for a in users if a.member != demoted and since < a.invoked < until), default=inf)
         if takeover < inf:
             direct_clients = traffic.neighbours.get(demoted)

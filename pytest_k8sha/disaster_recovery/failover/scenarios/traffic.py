@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.clusters import undo
 from pytest_k8sha.clusters.undo_names import BOOK
@@ -23,8 +23,6 @@ from pytest_k8sha.faults.probes.stores import HttpStore
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
-    from types import TracebackType
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.plan import Service
     from pytest_k8sha.faults.probes.interval import Interval
@@ -67,8 +65,6 @@ class Store(HttpStore):
 
 @dataclass
 class Writes:
-    """The writes of one group of clients."""
-
     ledger: Ledger
     store: Store
     url: str
@@ -139,15 +135,13 @@ class Traffic:
                 name: self._writes(url, f"{self.book}-{name}", min(DIRECT_RATE, self.rate / 2))
                 for name, url in self.beside.items()
             }
-            began = clock.now()
-            self.until(
-                lambda: sum(a.invoked > began for a in self.acks()) >= MIN_RESPONSES, _START_TIMEOUT, "users are served"
-            )
+            began, goal = clock.now(), "users are served"
+            self.until(lambda: sum(a.invoked > began for a in self.acks()) >= MIN_RESPONSES, _START_TIMEOUT, goal)
             self._stack = measurement.pop_all()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
-        self._stack.__exit__(kind, error, at)
+    def __exit__(self, *details: Any) -> None:  # noqa: PYI036 - passed on to a typed method
+        self._stack.__exit__(*details)
 
     @contextmanager
     def _ledgers(self) -> Iterator[None]:
@@ -191,7 +185,6 @@ class Traffic:
         """Called before each evaluation of a condition."""
 
     def acks(self) -> list[AcknowledgedWrite]:
-        """Returns the acknowledged writes of all clients."""
         return [ack for writes in self.sorts.values() for ack in writes.acks()]
 
     def answers(self) -> list[AcknowledgedWrite]:
@@ -212,7 +205,6 @@ class Traffic:
         return {"users": self.users, **{f"clients beside {name}": writes for name, writes in self.neighbours.items()}}
 
     def served(self, fault: Fault) -> bool:
-        """Whether both reads and writes have recovered from a fault."""
         reads, writes = self.probe.outage(), self.write_outage()
         return reads.recovery_of(fault).bounded and writes.recovery_of(fault).bounded
 
@@ -251,13 +243,8 @@ class Traffic:
             writer = max(self.users.acks(), key=lambda ack: ack.settled).member
             return answer if store.reader == writer or shared.passed else None
 
-        read = eventually(
-            read_from_writer,
-            what="the writes are read",
-            timeout=_START_TIMEOUT + _RETRY_TIMEOUT,
-            growth=1.0,
-            accept=lambda records: records is not None,
-        )
+        goal, timeout = "the writes are read", _START_TIMEOUT + _RETRY_TIMEOUT
+        read = eventually(read_from_writer, what=goal, timeout=timeout, growth=1.0, accept=lambda got: got is not None)
         return read or []
 
     def _ledger_url(self, ledger_id: str) -> str:
@@ -275,10 +262,8 @@ def forget(url: str, timeout: float) -> None:
             reply = http_request.ask("DELETE", url, timeout=_START_TIMEOUT)
         except http_request.FAILURES:
             return False
-        if reply.status >= 500:
-            return False
-        if reply.status >= 300 and reply.status != 404:
+        if 300 <= reply.status < 500 and reply.status != 404:
             raise EnvironmentFailure(f"DELETE {url} returned {reply.status}: {reply.text[:200]}")
-        return True
+        return reply.status < 500
 
     eventually(deleted, what=f"{url} is removed", timeout=timeout)

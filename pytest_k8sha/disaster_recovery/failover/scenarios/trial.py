@@ -76,9 +76,8 @@ class Trial:
         served = max(before, key=lambda ack: ack.settled).member if before else "no member"
         if served != self.first and not self.balanced:
             action = "answered users" if self.no_ledger else "acknowledged user writes"
-            raise Inconclusive(
-                f"{self.title}: {served} {action} before the fault instead of {self.first}, so no failover was tested"
-            )
+            problem = f"{served} {action} before the fault instead of {self.first}, so no failover was tested"
+            raise Inconclusive(f"{self.title}: {problem}")
 
     @property
     def outages(self) -> dict[str, Outage]:
@@ -93,7 +92,6 @@ class Trial:
 
     @property
     def moved(self) -> bool:
-        """Whether the second member ever served users."""
         return any(ack.member == self.second for ack in self.acks["users"])
 
     def affected_users(self, until: float) -> bool:
@@ -113,7 +111,6 @@ class Trial:
 
     @property
     def inject(self) -> Interval:
-        """The interval in which the first fault was injected."""
         return span(self.fault)
 
     def recovery(self, after: Fault | None = None) -> Interval:
@@ -139,7 +136,6 @@ class Trial:
         return worst(totals)
 
     def _next(self, fault: Fault) -> float:
-        """Returns the start of the step that followed ``fault``."""
         return min((other.start for other in self.faults if other.start > fault.start), default=inf)
 
 

@@ -22,7 +22,6 @@ from pytest_k8sha.disaster_recovery.backup.databases import (
     job_runs,
     scratch_manifest,
     scratch_pod,
-    unpack,
 )
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts
 from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import StoredFile
@@ -153,7 +152,7 @@ def tar(**files: bytes) -> bytes:
 
 def unpacked(folder: Path, content: bytes) -> dict[str, bytes]:
     (folder / "dump").write_bytes(content)
-    done = processes.run(["sh", "-c", unpack.UNPACK], cwd=folder, timeout=60, check=False, env=dict(os.environ))
+    done = processes.run(["sh", "-c", scratch_pod.UNPACK], cwd=folder, timeout=60, check=False, env=dict(os.environ))
     scratch_pod.raise_for_unpacking(Executed(done.code, done.stdout, done.stderr))
     files = [path for path in folder.rglob("*") if path.is_file() and path.name != "unpack.log"]
     return {path.relative_to(folder).as_posix(): path.read_bytes() for path in files}

@@ -30,7 +30,7 @@ from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
     status_of,
 )
 from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import Ordered, perform
-from pytest_k8sha.disaster_recovery.failover.mechanisms.dns_update import DnsUpdate
+from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import DnsUpdate
 from pytest_k8sha.disaster_recovery.failover.plan import Orders, Records
 from tests.beside import served, soon
 

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.reports.evidence import archive, oscal_integrity
+from pytest_k8sha.reports.evidence import archive, oscal
 from pytest_k8sha.reports.evidence.withholding import Pseudonyms
 from tests.unit import drill_sample
 from tests.unit.drill_sample import write_drill
@@ -210,7 +210,7 @@ def test_addresses_are_distinguished_from_times_and_versions(text: str, expected
 )
 def test_oscal_has_findings_only_for_what_was_judged(drill: dict[str, Any], states: list[str]) -> None:
     """The drill, its RTO and its RPO are always observations."""
-    (result,) = json.loads(packed(**drill)[oscal_integrity.RESULTS])["assessment-results"]["results"]
+    (result,) = json.loads(packed(**drill)[oscal.RESULTS])["assessment-results"]["results"]
     assert len(result["observations"]) == 3
     assert [finding["target"]["status"]["state"] for finding in result.get("findings", [])] == states
 
@@ -218,11 +218,11 @@ def test_oscal_has_findings_only_for_what_was_judged(drill: dict[str, Any], stat
 def test_the_oscal_integrity_pass_finds_each_inconsistency() -> None:
     """Dangling references, an unknown method or version, a wrong digest, and a finding against its verdict."""
     files = packed(rto=(70, 71))
-    plan, results = json.loads(files[oscal_integrity.PLAN]), files[oscal_integrity.RESULTS].decode()
+    plan, results = json.loads(files[oscal.PLAN]), files[oscal.RESULTS].decode()
     keys = ("observation-uuid", "task-uuid", "target-id", "role-id", "control-id", "oscal-version", "href")
     digests = archive.digests(files)
     edits = {f'"{key}": "': f'"{key}": "0' for key in keys} | {'"#': '"#0', '"TEST"': '"GUESS"'}
     edits |= {"not-satisfied": "satisfied", '"passed"': '"inconclusive"', digests["report.html"]: "0"}
-    assert not oscal_integrity.problems(plan, json.loads(results), digests)
+    assert not oscal.problems(plan, json.loads(results), digests)
     for old, new in edits.items():
-        assert oscal_integrity.problems(plan, json.loads(results.replace(old, new)), digests), old
+        assert oscal.problems(plan, json.loads(results.replace(old, new)), digests), old
