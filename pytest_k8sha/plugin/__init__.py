@@ -68,7 +68,14 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """pytest deselects by prefix, so ``--skip`` passes ``NODE[``. This applies it to a test without parameters."""
+    """Rejects a search that would not run. Also applies ``NODE[``, the prefix that ``--skip`` passes to pytest, to a
+    test without parameters."""
+    for item in items:
+        is_searchable = type(item).__name__ != "TestCaseFunction" and ROOT_FIXTURE in getattr(item, "fixturenames", ())
+        if not is_searchable and item.get_closest_marker("k8sha_search"):
+            raise pytest.UsageError(
+                f"{item.nodeid}: k8sha_search needs a test function that uses the fixture `cluster`"
+            )
     prefixes = set(config.getoption("deselect") or ())
     if skipped := [item for item in items if f"{item.nodeid}[" in prefixes]:
         config.hook.pytest_deselected(items=skipped)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
@@ -86,11 +87,10 @@ class FaultSearch:
         search = Search(runner, spec.budget, spec.recover_within, spec.replay)
         findings = Findings(search, proxy.application.behind, spec.max_timeout, spec.required)
         with runner.started() as first:
+            if isinstance(first.error, pytest.skip.Exception):  # under a fault, a skip counts as a failure
+                raise first.error
             search.run(first)
-            # Counts and failures can be chance; measured timeouts cannot.
-            for problem in () if spec.replay else findings.problems():
-                if problem.kind in {"retries", "required"}:
-                    search.confirm(problem.run)
+            findings.confirm()
         needs = {dependency: "" if spec.replay else findings.need(dependency) for dependency in findings.dependencies}
         test.record_edges([proxy.edge(dependency, case.item.nodeid, need) for dependency, need in needs.items()])
         case.judge.measure("runs of the test", runner.runs, "runs")
@@ -113,7 +113,7 @@ def _run_once(case: Case) -> BaseException | None:
         case.item.ihook.pytest_pyfunc_call(pyfuncitem=case.item)
     except (pytest.exit.Exception, NotEvaluated, UsageError):
         raise
-    except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - whatever fails a test
+    except (Exception, pytest.fail.Exception, pytest.skip.Exception) as error:  # noqa: BLE001 - whatever fails a test
         return error
     else:
         unmet = [f for f in judge.findings[findings:] if f.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}]
@@ -131,10 +131,12 @@ def _conclude(case: Case, findings: Findings, effort: str) -> None:
     if run := search.results.get(search.replay):
         if missed := [seen.seen for fault in run.faults if not (seen := effect(fault, run.calls)).holds]:
             raise Inconclusive(f"the fault had no effect: {missed[0]}")
-        if run.error:
+        if run.error and not isinstance(run.error, pytest.skip.Exception):
             for line in lines[::2]:
                 run.error.add_note(line)
             raise run.error
+        if run.failed and not problems:
+            pytest.fail(run.reason, pytrace=False)
         lines = lines[::2]
     elif findings.dependencies:
         case.judge.table("dependencies", summary.rows(findings))
@@ -156,4 +158,5 @@ def _replay_command(item: pytest.Item, faults: Faults) -> str:
     clusters = {name: config.getoption(name) for name in ("k8sha_cluster", "k8sha_fleet")}
     kept = {name: value for name, value in clusters.items() if f"--{name.replace('_', '-')}" in given}
     options = commands.options(**kept, k8sha_break=list(map(str, faults)))
-    return commands.command("pytest {} {}", config.cwd_relative_nodeid(item.nodeid), options)
+    path = os.path.relpath(item.path, config.invocation_params.dir)
+    return commands.command("pytest {} {}", f"{path}::{item.nodeid.partition('::')[2]}", options)

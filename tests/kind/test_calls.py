@@ -65,7 +65,7 @@ def test_the_search_finds_each_planted_flaw_and_its_command_replays_it(team):
 
 
 def test_faults_on_one_call(team):
-    assert len(team.passes(f"call_faults.py -k 'not killed' {DEV}", STORE)) == 7
+    assert len(team.passes(f"call_faults.py -k 'not killed' {DEV}", STORE)) == 8
 
 
 def rules(engine, team):

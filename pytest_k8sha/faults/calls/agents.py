@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods, undo
 from pytest_k8sha.clusters.kube.exec_session import ExecSession
+from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, RequestError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
@@ -53,6 +54,7 @@ class Agents:
             pods,
             what="the proxy's pods are ready",
             timeout=START,
+            until=self._is_ready,
             growth=1.1,
             start_error=lambda _, reason: NotEvaluated(
                 f"the proxy cannot start from the image {self._image}: {reason}",
@@ -65,6 +67,11 @@ class Agents:
             delete = undo.Undo("DELETE", f"/api/v1/namespaces/{self._namespace}/pods/{name}")
             self._journalled[node] = undo.begin(cluster, f"calls of the pods on {node}", [delete])
             self.sessions[node] = ExecSession(cluster.client, name, self._namespace, self._command("serve"))
+
+    def _is_ready(self, pod: Object) -> bool:
+        for node in self.sessions:  # an agent that hears nothing ends
+            self.ask(node, {"pods": {}})
+        return is_ready(pod)
 
     def _command(self, role: str) -> list[str]:
         return ["python3", "-B", "-m", "agent", role, self._chain]

@@ -52,7 +52,7 @@ class CallFault:
 
     @classmethod
     def parse(cls, line: str) -> CallFault:
-        match = _LINE.fullmatch(line) if isinstance(line, str) else None
+        match = _LINE.fullmatch(str(line))
         if not match:
             raise UsageError("this is not a fault on a call", value=line, allowed=_FORMS)
         return cls(Dependency(match[1], match[2]), match[3], match[4] or "")

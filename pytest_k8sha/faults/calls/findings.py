@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.calls.search import Run, Search, dependencies
+from pytest_k8sha.faults.calls.search import HTTP, Run, Search, dependencies
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Need
@@ -73,7 +74,10 @@ class Findings:
             fault.action == "refuse" and "http2" in before.protocols(fault.dependency)
         ):
             return []
-        growth = {other: count / before.counts[other] for other, count in run.counts.items() if other in before.counts}
+        counts = run.counts.copy()
+        # Many clients connect again by themselves when a pooled connection is reset.
+        counts.subtract(call.dependency for call in run.calls if call.outcome == "reset")
+        growth = {other: count / before.counts[other] for other, count in counts.items() if other in before.counts}
         chain = [fault.dependency] if fault.dependency in growth else []
         while chain and (outer := [d for d in growth if chain[-1].caller in self.behind(d.target) and d not in chain]):
             chain.append(max(outer, key=growth.__getitem__))
@@ -92,31 +96,45 @@ class Findings:
             found["no-recovery", run.faults[-1].dependency] = Problem("no-recovery", text, run)
         return list(found.values())
 
+    def confirm(self) -> None:
+        """Repeats the runs that chance may explain: problems that calls in the background can imitate, and a failure
+        that other faults on the same call do not cause. Raises `Inconclusive` if the test is unreliable."""
+        if self.search.replay:
+            return
+        problems = self.problems()
+        doubtful = [problem.run for problem in problems if problem.kind in {"retries", "timeout-order", "required"}]
+        survived = {dependencies(run.faults) for run in self.runs if not run.failed}
+        explained = [problem.run.faults for problem in problems]
+        mixed = [run for run in self.smallest_sets() if dependencies(run.faults) in survived]
+        for run in [*doubtful, *2 * [run for run in mixed if run.faults not in explained]]:
+            self.search.confirm(run)
+
     def _timeouts(self, run: Run) -> Iterator[tuple[str, str]]:
         fault = run.faults[-1]
         (caller, target), held = fault.dependency, run.hits(fault)
         if fault.action != "hang":
             return
-        if any(call.outcome == "limit" for call in held):
-            # A long poll, or data that gets no reply, needs no timeout unless the test waits for it.
-            before = self.search.parent(run).calls
-            if run.blocked or any(
-                call.dependency == fault.dependency and call.outcome == "answered" for call in before
-            ):
+        callers = [call for call in run.calls if not call.fault and caller in self.behind(call.dependency.target)]
+        pairs = [(o, inner) for o in callers for inner in held if o.start <= inner.start < (o.end or math.inf)]
+        if endless := [call for call in held if call.outcome == "limit"]:
+            # A long poll needs no timeout. Over TCP and TLS, a client can give up without closing its connection, so
+            # only a waiting user shows that it has not.
+            answered = {call.dependency for call in self.search.parent(run).calls if call.outcome == "answered"}
+            is_request = endless[0].protocol in HTTP and fault.dependency in answered
+            waits = any(o.outcome == "cancelled" or o.end >= inner.end for o, inner in pairs if inner in endless)
+            if is_request or waits or run.blocked or run.timed_out:
                 yield "no-timeout", f"{caller} has no timeout for {target}: it still waits after {self.max_timeout:g} s"
-            return
-        outer = [
-            call
-            for call in run.calls
-            if not call.fault
-            and caller in self.behind(call.dependency.target)
-            and any(call.start <= inner.start < call.end for inner in held)
-        ]
-        last = max(outer, key=lambda call: call.end, default=None)
-        if last and last.outcome == "cancelled" and run.timeout and max(c.end for c in held) > last.end + MARGIN:
-            repeats = "" if run.timeout > last.waited else " on each attempt"
-            text = f"{last.dependency.caller} gives up on {last.dependency.target} after {last.waited:.1f} s, but "
-            yield "timeout-order", text + f"{caller} waits {run.timeout:.1f} s for {target}{repeats}"
+        elif pairs and pairs[0][0].outcome == "cancelled" and run.timeout:
+            outer, inner = pairs[0]
+            end = inner.end
+            for attempt in held:
+                end = attempt.end if abs(attempt.start - end) < MARGIN else end
+            if end > outer.end + MARGIN:
+                text = (
+                    f"{outer.dependency.caller} gives up on {outer.dependency.target} after {outer.waited:.1f} s, but "
+                )
+                text += f"{caller} waits {inner.waited:.1f} s for {target}"
+                yield "timeout-order", text + ("" if inner.end > outer.end + MARGIN else ", and then tries again")
 
     def _retries(self, run: Run) -> Iterator[tuple[str, str]]:
         chain = self.attempts(run)

@@ -31,6 +31,7 @@ class ProxiedTest:
     test: Callable[[], BaseException | None]
     namespaces: Callable[[], list[str]]
     runs: int = 0
+    _seen: int = 0
 
     @contextmanager
     def started(self) -> Iterator[Run]:
@@ -63,15 +64,16 @@ class ProxiedTest:
     def run(self, faults: Faults) -> Run:
         proxy, self.runs = self.proxy, self.runs + 1
         with proxy.injected(faults):
-            since = len(proxy.calls())
-            error = self.test()
+            earlier, since = {call.dependency for call in proxy.calls(self._seen)}, len(proxy.calls())
+            timer, error = clock.Deadline(0), self.test()
+            seconds = timer.spent
             proxy.sync()
             blocked = any(call.outcome == "limit" for call in proxy.calls(since))
             self._await_quiet(since)
-        calls = [
-            c for c in proxy.calls(since) if proxy.application.behind(c.dependency.target) != {c.dependency.caller}
-        ]
-        return Run(faults, calls, error, blocked)
+        calls, behind = proxy.calls(since), proxy.application.behind
+        self._seen = since + len(calls)
+        own = {d for d in {call.dependency for call in calls} if behind(d.target) == {d.caller}}  # such as replication
+        return Run(faults, [call for call in calls if call.dependency not in own], error, blocked, seconds, earlier)
 
     def _await_quiet(self, since: int) -> None:
         linger, longest, seen = clock.Deadline(LINGER), clock.Deadline(self.proxy.hang_limit + LINGER), None

@@ -24,12 +24,15 @@ RECOVERY_POLL = 1.0
 
 @dataclass
 class Run:
-    """One run of the test. ``blocked`` is true if the test went on only after a hang had reached its limit."""
+    """One run of the test. ``blocked`` is true if the test went on only after a hang had reached its limit. ``earlier``
+    are the calls between the previous run and this one."""
 
     faults: Faults
     calls: Sequence[Call]
     error: BaseException | None = None
     blocked: bool = False
+    seconds: float = 0.0
+    earlier: Collection[Dependency] = ()
 
     @property
     def failed(self) -> bool:
@@ -40,6 +43,15 @@ class Run:
         if self.error is None:
             return "the test waits for as long as the call hangs" if self.blocked else ""
         return one_line(f"{type(self.error).__name__}: {self.error}".partition("\n")[0])[:200]
+
+    @property
+    def timed_out(self) -> bool:
+        """Whether the test's own client gave up. The clients of Python have no common class for that."""
+        error, names = self.error, list[str]()
+        while error and len(names) < 100:
+            names += [kind.__name__ for kind in (*type(error).__mro__, type(getattr(error, "reason", None)))]
+            error = error.__cause__ or error.__context__
+        return any("Timeout" in name for name in names)
 
     @cached_property
     def counts(self) -> Counter[Dependency]:
@@ -61,7 +73,10 @@ class Run:
         """How long the caller waited in a hang; None if it did not give up."""
         held = self.hits(self.faults[-1])
         waits = [call.waited for call in held if call.outcome == "cancelled"]
-        return max(waits) if waits and all(call.outcome != "limit" for call in held) else None
+        if not waits or any(call.outcome == "limit" for call in held):
+            return None
+        # A service that passes cancellations on gives up together with the test.
+        return None if self.timed_out and abs(self.seconds - max(waits)) < 0.5 else max(waits)
 
     def protocols(self, dependency: Dependency) -> set[str]:
         return {call.protocol for call in self.calls if call.dependency == dependency}
@@ -106,16 +121,14 @@ class Search:
         self._usual = first.counts.keys() & second.counts.keys()
         self.baseline = Run((), [*second.calls, *(call for call in first.calls if call.dependency not in self._usual)])
         self._careful = self._effect_lasted = bool(self.replay)
-        while planned := [faults for faults in self._plan() if faults not in self.results.keys() | self.untried.keys()]:
+        while (planned := self._pending()) or self._unverified:
+            if not planned:
+                self._verify()
             for faults in planned:
                 if not self._try(faults):
                     break
-            else:
-                self._verify()
-        if not self.incomplete or not self.unrecovered:
-            self._require_pass(self.runner.run(()))
         if self._careful and not self._effect_lasted:
-            raise Inconclusive("the test failed once without faults, and no fault causes that again")
+            raise Inconclusive("the test is unreliable: it failed once, and the same faults do not cause that again")
 
     def confirm(self, run: Run) -> None:
         """Repeats a run, and keeps the new result. Raises `Inconclusive` if the test then has the opposite one."""
@@ -135,12 +148,18 @@ class Search:
             raise Inconclusive(f"the test also fails without faults: {run.reason}") from run.error
         return run
 
+    def _pending(self) -> list[Faults]:
+        done = self.results.keys() | self.untried.keys()
+        return [faults for faults in dict.fromkeys(self._plan()) if faults and faults not in done]
+
     def _plan(self) -> Iterator[Faults]:
         if self.replay:
-            yield self.replay
+            yield from (self.replay[:-1], self.replay)  # a run is compared with that without its last fault
             return
         for dependency in self.baseline.counts:
-            yield from ((fault,) for fault in _ways(dependency, self.baseline))
+            first, *others = ((fault,) for fault in _ways(dependency, self.baseline))
+            recurs = dependency in self._usual or (first in self.results and self.results[first].had_effect)
+            yield from (first, *others) if recurs else (first,)
         expanded: set[tuple[Dependency, ...]] = set()
         for faults, run in self.results.items():
             last = faults[-1]
@@ -148,7 +167,7 @@ class Search:
                 continue
             if len(faults) == 1 and last.action == "hang" and run.timeout and run.timeout > 0.1:
                 yield (CallFault(last.dependency, "delay", f"{round(0.8 * run.timeout, 1):g}s"),)
-            known = {*self.baseline.counts, *self.parent(run).counts, *dependencies(faults)}
+            known = {*self._usual, *(self.parent(run).counts if faults[:-1] else ()), *dependencies(faults)}
             for dependency in (dependency for dependency in run.counts if dependency not in known):
                 # After the first way to reach a new call, only equal faults are combined: two hangs add up.
                 is_first = (key := (*dependencies(faults), dependency)) not in expanded
@@ -166,27 +185,44 @@ class Search:
         if self.budget <= 0:
             self.incomplete = self.untried[faults] = "the budget is used up"
             return True
-        self.budget -= 1
-        run = self.runner.run(faults)
-        self._missing -= run.counts.keys()
-        is_trusted = not self._missing
-        self._missing |= {fault.dependency for fault in faults if run.hits(fault)} & self._usual
-        self._unverified = [run] if is_trusted and not run.failed else [*self._unverified, run]
+        suspects, (run, is_trusted) = self._unverified, self._execute(faults)
         self.results[faults] = run
         if is_trusted and not self._careful:
-            return True
+            return run.failed or self._failures_repeat(suspects)
         if not self._verify():
             return False
         if not is_trusted:  # an earlier fault may have had an effect on this run
             del self.results[faults]
         return is_trusted
 
+    def _execute(self, faults: Faults) -> tuple[Run, bool]:
+        """Also returns whether the callers of earlier faults are calling again."""
+        self.budget -= 1
+        run = self.runner.run(faults)
+        self._missing -= {*run.counts, *run.earlier}
+        is_trusted = not self._missing
+        self._missing |= {fault.dependency for fault in faults if run.hits(fault)} & self._usual
+        self._unverified = [run] if is_trusted and not run.failed else [*self._unverified, run]
+        return run, is_trusted
+
+    def _failures_repeat(self, suspects: list[Run]) -> bool:
+        """Call it when the test passes again. The last of several failures in a row may be a late effect of an earlier
+        fault, so it is repeated. If the test then passes, discards them all."""
+        failed = [run for run in suspects if run.failed]
+        last = [run for run in failed if dependencies(run.faults) == dependencies(failed[-1].faults)]
+        if self._careful or len(last) == len(failed) or self._execute(last[0].faults)[0].failed:
+            return True
+        self._careful, self._unverified = True, []
+        for run in failed:
+            self.results.pop(run.faults, None)
+        return False
+
     def _verify(self) -> bool:
         """Runs the test without faults. If a fault has had a lasting effect, restores the application. Unless the
         cause is plain, discards the runs in question, and returns False."""
         suspects, self._unverified = self._unverified, []
-        if not suspects or self._is_healthy():
-            return True
+        if self._is_healthy():
+            return self._failures_repeat(suspects)
         was_careful, self._careful = self._careful, True
         self._effect_lasted |= was_careful
         if not self._await_healthy():
@@ -205,7 +241,7 @@ class Search:
 
     def _is_healthy(self) -> bool:
         run = self.runner.run(())
-        self._missing -= run.counts.keys()
+        self._missing -= {*run.counts, *run.earlier}
         return not run.failed and not self._missing
 
     def _await_healthy(self) -> bool:

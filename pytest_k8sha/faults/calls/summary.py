@@ -10,6 +10,7 @@ from pytest_k8sha.faults.calls.search import Faults, dependencies, describe
 if TYPE_CHECKING:
     from pytest_k8sha.faults.calls.fault import Dependency
     from pytest_k8sha.faults.calls.findings import Findings, Problem
+    from pytest_k8sha.faults.calls.search import Run
 
 Replay = Callable[[Faults], str]
 """Returns the command that replays the faults."""
@@ -34,9 +35,15 @@ def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
         "call": str(dependency),
         "dependency": need,
         "test fails on": ", ".join(dict.fromkeys(run.faults[-1].action for run in runs if run.failed)) or "-",
-        "timeout": f"{max(timeouts):.1f} s" if timeouts else f"> {findings.max_timeout:g} s" if hangs else "-",
+        "timeout": f"{max(timeouts):.1f} s" if timeouts else _waited(findings, hangs[0]) if hangs else "-",
         "attempts": str(max(attempts, default="-")),
     }
+
+
+def _waited(findings: Findings, hang: Run) -> str:
+    if any(call.outcome == "limit" for call in hang.calls):
+        return f"not seen in {findings.max_timeout:g} s"
+    return "unknown: the test gave up first" if hang.timed_out else "unknown"
 
 
 def overview(findings: Findings, replay: Replay) -> list[str]:
@@ -48,7 +55,8 @@ def overview(findings: Findings, replay: Replay) -> list[str]:
     if sets := findings.smallest_sets():
         lines += ["", "Smallest sets of faults that fail the test:", *(f"  {replay(run.faults)}" for run in sets)]
     reasons: dict[str, list[str]] = {}
-    missed = {faults: "the call was not made" for faults, run in findings.search.results.items() if not run.had_effect}
+    unmade = [faults for faults, run in findings.search.results.items() if not run.had_effect]
+    missed = {faults: "the call was not made again" for faults in unmade if not findings.need(faults[-1].dependency)}
     for faults, reason in (missed | findings.search.untried).items():
         reasons.setdefault(reason, []).append(describe(faults))
     for reason, names in reasons.items():

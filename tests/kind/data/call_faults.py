@@ -72,6 +72,14 @@ def test_a_connection_that_is_already_open_gets_the_fault(cluster, page, action,
     assert "7 in stock" in page()
 
 
+def test_a_proxied_connection_outlives_the_fault(cluster, page):
+    with cluster.break_calls("catalog -> stock refuse"):
+        assert "some in stock" in page()
+    with cluster.break_calls("catalog -> stock delay 100ms"):
+        assert "7 in stock" in page()
+    assert "7 in stock" in page()
+
+
 def test_an_outside_address_is_observed_and_refused(cluster, call, page):
     node = cluster.resource("v1", "Node").list()[0]
     kubelet = f"{node['status']['addresses'][0]['address']}:10250"

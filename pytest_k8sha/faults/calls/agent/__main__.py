@@ -47,6 +47,19 @@ async def _answer(request: dict[str, Any], pods: dict[str, Pod], chain: str) -> 
     return {"pods": reports}
 
 
+async def _stop(pods: list[Pod]) -> None:
+    """Closes the connections before the last rule is gone. Afterwards, their clients would not notice it."""
+    for pod in pods:
+        with suppress(OSError):
+            pod.stop_intercepting()
+    await asyncio.sleep(0.05)  # held data passes
+    for task in asyncio.all_tasks() - {asyncio.current_task()}:
+        task.cancel()
+    await asyncio.sleep(0.05)
+    for pod in pods:
+        pod.network.remove_rules()
+
+
 async def serve(chain: str) -> None:
     requests, pods = asyncio.StreamReader(2**26), dict[str, Pod]()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
@@ -62,8 +75,7 @@ async def serve(chain: str) -> None:
                 sys.stdout.write(f"= {json.dumps(answer)}\n")
                 sys.stdout.flush()
         finally:
-            for pod in pods.values():
-                pod.network.remove_rules()
+            await _stop(list(pods.values()))
         _STATE.write_text("")
         os.write(1, b"= {}\n")
 

@@ -36,8 +36,8 @@ class Fault:
 class Call:
     """A request, or for plain TCP the data that a client sends before the next reply. Its content is not kept.
 
-    ``outcome`` is empty while the client waits, and then answered, error, refused, cancelled (the client gave up), or
-    limit (it was still waiting at the limit of a hang).
+    ``outcome`` is empty while the client waits, and then answered, error, refused, reset, cancelled (the client gave
+    up), or limit (it was still waiting at the limit of a hang).
     """
 
     destination: tuple[str, int]

@@ -11,11 +11,13 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from . import http2
-from .calls import Call, Caller, Fault, number
+from .calls import POLL, Call, Caller, Fault, number
 
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
-_CHUNK = 256 * 1024
+_CHUNK, _QUEUED = 256 * 1024, 64
+_STREAMED = -1
+"""Stands for data that belongs to no waiting call, such as a message of a subscription."""
 _REQUEST = re.compile(rb"[A-Z]{3,16} \S+ HTTP/1\.[01]\r\n")
 _RESPONSE = re.compile(rb"(?:HTTP/1\.1 100 [^\r]*\r\n\r\n)?HTTP/1\.[01] (?!100)(\d{3})")
 _HOST = re.compile(rb"(?i)\r\nhost: *([a-z0-9.-]+)")
@@ -29,7 +31,7 @@ class Connection:
         self._id, self._protocol, self._host = number(), "", ""
         self._waiting: dict[int, Call] = {}
         """The calls without a complete answer, by HTTP/2 stream. Other protocols use 0."""
-        self._outgoing: asyncio.Queue[tuple[float, bytes | http2.Frame]] = asyncio.Queue(64)
+        self._outgoing: asyncio.Queue[tuple[float, bytes | http2.Frame]] = asyncio.Queue()
         self._dropped: set[int] = set()
         """The HTTP/2 streams whose data the server does not get."""
         self._last_stream, self._has_calls, self._abandoned, self._answered = 0, False, False, False
@@ -79,13 +81,14 @@ class Connection:
         """Applies the fault to data in either direction. Only the client's data is delayed."""
         fault = self._fault
         if fault and fault.action in {"refuse", "hang"} and not self._waiting and not self._abandoned:
-            self._caller.add(Call(self._destination, self._protocol or "tcp", fault=fault.name), "cancelled")
+            self._begin(_STREAMED).protocol = "stream"
         await self._caller.hold(self._destination, self._waiting, arrived)
         if (fault := self._fault) and fault.action == "refuse":
             for call in self._waiting.values():
                 call.fault = fault.name
-                call.finish("refused")
+                call.finish("reset")
             raise ConnectionResetError
+        self._finish(_STREAMED, "answered")
 
     async def _read_client(self) -> None:
         try:
@@ -113,8 +116,10 @@ class Connection:
             self._finish(0, "error")
             self._writer.write(_ERROR % fault.status)
             self._writer.write_eof()
-        else:
-            await self._outgoing.put((time.time(), data))
+            return
+        await self._outgoing.put((time.time(), data))
+        while self._outgoing.qsize() > _QUEUED:  # HTTP/2 limits itself, and its cancellations must still be read
+            await asyncio.sleep(POLL)
 
     async def _on_client_frame(self, frame: http2.Frame) -> None:
         await self._outgoing.put((time.time(), frame))
@@ -137,8 +142,8 @@ class Connection:
         while True:
             arrived, data = await self._outgoing.get()
             if isinstance(data, http2.Frame):
-                is_call = data.type in {http2.HEADERS, http2.DATA}
-                await self._pass(arrived) if is_call else await self._caller.hold(self._destination, self._waiting, 0.0)
+                if data.type in {http2.HEADERS, http2.DATA} and data.stream not in self._dropped:
+                    await self._pass(arrived)
                 if data.type == http2.DATA and data.stream in self._dropped:
                     self._writer.write(http2.window_update(data))
                     continue
@@ -177,8 +182,8 @@ class Connection:
                 self._protocol = "tcp"
 
     async def _on_server_frame(self, frame: http2.Frame) -> None:
-        is_answer = frame.type in {http2.HEADERS, http2.DATA}
-        await self._pass() if is_answer else await self._caller.hold(self._destination, self._waiting, 0.0)
+        if frame.type in {http2.HEADERS, http2.DATA} and frame.stream not in self._dropped:
+            await self._pass()
         if frame.type == http2.RST_STREAM or (frame.type == http2.HEADERS and frame.ends_stream):
             self._finish(frame.stream, "error")  # gRPC sends an error as trailers without a message
         elif frame.type == http2.DATA:

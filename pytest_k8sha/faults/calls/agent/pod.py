@@ -50,6 +50,10 @@ class Pod:
         self.network.shut_down([c for c, f in direct.items() if wanted["close"] or (f and f.action == "status")])
         self._wanted = wanted
 
+    def stop_intercepting(self) -> None:
+        self._set_rules([], [], everything=False)
+        self._caller.faults = []
+
     def _direct(self) -> list[OpenConnection]:
         return [c for c in self.network.open_connections() if c.port not in self._proxied]
 
@@ -64,6 +68,8 @@ class Pod:
             targets = [(f, (ip, to)) for f in faults for ip, to in f.addresses if _version(ip) == version]
             nat = [f"{_to(address)} {'-j RETURN' if f.action == 'refuse' else redirect}" for f, address in targets]
             nat += [f"! -o lo {redirect}"] if everything else []
+            # The kernel translates the addresses of proxied connections only while such a rule exists.
+            nat.append(f"{_to((_LOOPBACK[version], port))} {redirect}")
             refusals = [(fault, address, 0) for fault, address in targets if fault.action == "refuse"]
             filters = [f"{_to(address)} -j REJECT --reject-with tcp-reset" for _, address, _ in refusals]
             filters += [

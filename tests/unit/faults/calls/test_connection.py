@@ -156,7 +156,7 @@ def test_a_refusal_resets_an_open_connection(web):
     proxied.inject("refuse")
     with pytest.raises(ConnectionResetError):
         post()
-    proxied.expect("answered", "refuse refused")
+    proxied.expect("answered", "refuse reset")
 
 
 class Greeter(socketserver.StreamRequestHandler):
@@ -253,3 +253,37 @@ def test_a_grpc_call_is_delayed(rpc):
     timer = clock.Deadline(0)
     assert call(b"late", timeout=10) == b"late"
     assert timer.spent >= 0.3
+
+
+def test_each_of_many_hanging_grpc_calls_is_seen_to_give_up(rpc):
+    proxied, call, _ = rpc
+    proxied.inject("hang")
+    futures = [call.future(b"lost", timeout=1) for _ in range(50)]
+    assert {future.exception(10).code() for future in futures} == {grpc.StatusCode.DEADLINE_EXCEEDED}
+    proxied.expect("answered", *["hang cancelled"] * 50)
+
+
+def test_a_hang_on_a_new_grpc_connection_holds_its_first_call(rpc):
+    proxied, _, _ = rpc
+    proxied.inject("hang", limit=0.2)
+    options = [("grpc.enable_http_proxy", 0), ("grpc.use_local_subchannel_pool", 1)]
+    with grpc.insecure_channel("{}:{}".format(*proxied.address), options) as channel:
+        assert channel.unary_unary("/test/Echo")(b"late", timeout=10) == b"late"
+    proxied.expect("answered", "hang limit")
+
+
+class Subscription(socketserver.StreamRequestHandler):
+    def handle(self):
+        with suppress(OSError):
+            for _ in range(100):
+                self.wfile.write(b"x")
+                clock.pause(0.05)
+
+
+def test_a_hang_of_a_subscription_ends_at_its_limit(serve):
+    proxied = serve(Subscription)
+    with socket.create_connection(proxied.address, timeout=10) as client:
+        assert client.recv(1)
+        proxied.inject("hang", limit=0.2)
+        proxied.expect("answered", "hang limit")
+        assert client.recv(1)

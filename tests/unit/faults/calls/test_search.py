@@ -59,7 +59,9 @@ def _quick_recovery(monkeypatch):
 def searched(application, budget=100, required=None, replay=(), recover_within=0.05):
     search = Search(application, budget, recover_within, tuple(map(CallFault.parse, replay)))
     search.run(application.run(()))
-    return Findings(search, lambda target: {target}, LIMIT, required)
+    findings = Findings(search, lambda target: {target}, LIMIT, required)
+    findings.confirm()
+    return findings
 
 
 def needs(findings):
@@ -90,7 +92,7 @@ def test_each_dependency_is_classified_and_only_fallbacks_are_combined():
 def test_a_healthy_application_needs_few_runs_without_faults():
     application = Application(front=lambda call, _: all(call(name) for name in "abcdefgh"))
     searched(application)
-    assert application.runs <= 8 * 3 + 4
+    assert application.runs <= 8 * 3 + 5
 
 
 def test_a_dependency_that_the_test_does_not_list_is_a_problem():
@@ -163,11 +165,12 @@ def test_a_circuit_breaker_that_closes_again_is_no_problem():
     assert (needs(findings), problems(findings)) == ({"db": "required", "stats": "optional"}, set())
 
 
-@pytest.mark.parametrize("passes", [[False], [True, False], [True, True, True, False]])
-def test_a_test_that_fails_without_faults_is_inconclusive(passes):
-    pattern = itertools.cycle(passes)
+@pytest.mark.parametrize("period", range(1, 8))
+def test_a_test_that_fails_now_and_then_is_inconclusive(period):
+    """Whichever run it strikes, it never makes the optional dependency required."""
+    pattern = itertools.cycle([*[True] * (period - 1), False])
     with pytest.raises(Inconclusive):
-        searched(Application(front=lambda call, _: call("db") and next(pattern)))
+        searched(Application(front=lambda call, _: (call("db") or True) and next(pattern)))
 
 
 def test_what_the_budget_leaves_out_is_named_and_not_called_optional():
@@ -211,3 +214,55 @@ def test_a_fault_is_printed_as_it_is_written(line):
 def test_a_wrong_fault_is_rejected(line):
     with pytest.raises(UsageError):
         CallFault.parse(line)
+
+
+def test_a_cache_and_its_database_are_combined():
+    def front(call, state):
+        is_cached = call("cache") and state.get("filled")
+        state["filled"] = True
+        return is_cached or call("db")
+
+    assert needs(searched(Application(front=front))) == {"cache": "fallback", "db": "fallback"}
+
+
+def test_a_failure_that_outlasts_its_fault_is_not_blamed_on_the_next_one():
+    def front(call, state):
+        failed_before, state["failed"] = state.get("failed"), not call("db")
+        return (call("stats") or True) and not (failed_before or state["failed"])
+
+    findings = searched(Application(front=front), recover_within=30)
+    assert (needs(findings), problems(findings)) == ({"db": "required", "stats": "optional"}, set())
+
+
+def test_a_replay_of_several_faults_finds_the_retries_of_the_fallback():
+    application = Application(
+        front=lambda call, _: call("a") or call("b", 9, 2), b=lambda call, _: call("c", attempts=2)
+    )
+    assert problems(searched(application)) == {("retries", "c")}
+    assert problems(searched(application, replay=["front -> a refuse", "b -> c refuse"])) == {("retries", "c")}
+
+
+OUTER, INNER = Dependency("front", "api"), Dependency("api", "db")
+HANG = CallFault(INNER, "hang")
+
+
+def judged(outer, *held, protocol="http", **details):
+    """Returns the findings of one hang. A call is its start, its end and its outcome."""
+    calls = [Call(OUTER, "http", *outer), *(Call(INNER, protocol, *call, str(HANG)) for call in held)]
+    search = Search(None, 1, 1, baseline=Run((), [Call(d, protocol, 0, 0.1, "answered") for d in (OUTER, INNER)]))
+    search.results[HANG,] = Run((HANG,), calls, **details)
+    return Findings(search, lambda target: {target}, LIMIT)
+
+
+def test_a_tcp_client_that_gives_up_but_keeps_its_connection_has_a_timeout():
+    assert not problems(judged((0, 1, "answered"), (0.1, 30, "limit"), protocol="tcp"))
+    assert problems(judged((0, 2, "cancelled"), (0.1, 30, "limit"), protocol="tcp")) == {("no-timeout", "db")}
+
+
+def test_a_propagated_deadline_beside_a_probe_is_in_order():
+    assert not problems(judged((0, 2, "cancelled"), (0.01, 2.01, "cancelled"), (1.5, 2.9, "cancelled")))
+
+
+def test_a_service_that_gives_up_with_the_test_has_no_known_timeout():
+    findings = judged((0, 5, "cancelled"), (0.01, 5, "cancelled"), error=TimeoutError(), seconds=5.0)
+    assert summary.rows(findings)[1]["timeout"].startswith("unknown")
