@@ -26,7 +26,9 @@ def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
     timeouts = [run.timeout for run in hangs if run.timeout is not None]
     attempts = [chain[0][1] for run in runs if (chain := findings.attempts(run))]
     need: str = findings.need(dependency) or "unknown"
-    if need == "fallback":
+    if need == "required" and max(attempts, default=1) > 1:
+        need = "required (retried, no fallback)"
+    elif need == "fallback":
         sets = [dependencies(run.faults) for run in findings.smallest_sets()]
         after = [keys[keys.index(dependency) + 1].target for keys in sets if dependency in keys[:-1]]
         before = [keys[-2].target for keys in sets if dependency == keys[-1]]
