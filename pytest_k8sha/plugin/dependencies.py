@@ -1,10 +1,8 @@
-"""Adds dependency maps to the record. Any process of a run leaves them in the run's folder, and the one that writes
-the record collects them."""
+"""Adds dependency maps to the record. Any process of a run leaves them in its folder, for `Results` to collect."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -13,6 +11,9 @@ from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.reports.owners import Owners
+from pytest_k8sha.reports.selection import Selection
+from pytest_k8sha.reports.team_scope import Scope
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -32,33 +33,17 @@ def record_edges(session: Session, cluster: Cluster, edges: Iterable[Edge]) -> N
         _save(session, cluster, declared.with_backends(cluster.snapshot, edges), is_whole=False)
 
 
-def record_declared(session: Session, cluster: Cluster) -> None:
-    """Adds all declared edges of a cluster to the record. Never raises `K8shaError`."""
+def record_declared(session: Session, cluster: Cluster, facts: dict[str, Any]) -> None:
+    """Adds the declared edges of a cluster, or of the selected teams, to the record. Never raises `K8shaError`."""
+    selection = Selection.of(session.options.teams, session.options.namespaces)
     try:
-        dependencies = declared.declared_map(cluster.snapshot, session.options.namespaces)
+        dependencies = declared.declared_map(cluster.snapshot, selection.namespaces)
     except K8shaError:
         dependencies = DependencyMap(gaps={"the objects": "a request failed"})
-    _save(session, cluster, dependencies, is_whole=not session.options.filtered)
+    dependencies = Scope(selection, Owners.of(facts)).narrow_map(dependencies) if selection else dependencies
+    _save(session, cluster, dependencies, is_whole=not selection)
 
 
 def _save(session: Session, cluster: Cluster, dependencies: DependencyMap, *, is_whole: bool) -> None:
     line = {"cluster": cluster.name, "whole": is_whole, **dependencies.as_dict()}
     session.save(f"dependencies-{clock.wall():%Y%m%d%H%M%S%f}-{nonce('map')}.json", line)
-
-
-def lines(session: Session) -> Iterator[dict[str, Any]]:
-    """Yields each line for the record once, the oldest first. A filtered run keeps only the calls of its selection."""
-    for path in sorted(session.folder.path.glob("dependencies-*.json")):
-        line = json.loads(path.read_text())
-        path.unlink()
-        if session.checks and session.options.filtered:
-            from pytest_k8sha.plugin.readiness import Readiness
-            from pytest_k8sha.reports.dependencies.scope import narrowed
-            from pytest_k8sha.reports.model import Selection
-            from pytest_k8sha.reports.owners import Owners
-            from pytest_k8sha.reports.team_scope import Scope
-
-            owners = Owners.of(Readiness.load(session.folder, line["cluster"]).facts)
-            scope = Scope(Selection.of(session.options.teams, session.options.namespaces), owners)
-            line |= narrowed(DependencyMap.from_dict(line), scope).as_dict()
-        yield line

@@ -203,7 +203,7 @@ def _ready(session: Session, opened: Fleet, name: str) -> Readiness:
         if session.options.whatif:
             from pytest_k8sha.plugin import dependencies
 
-            dependencies.record_declared(session, cluster)
+            dependencies.record_declared(session, cluster, ready.facts)
     except K8shaError as error:
         ready.problem = f"cluster {name} {step}: {error}"
         ready.facts["problem"] = ready.problem

@@ -151,11 +151,9 @@ class Results:
                 self._write("patches", line)
 
     def _write_dependencies(self) -> None:
-        if any(self.session.folder.path.glob("dependencies-*.json")):
-            from pytest_k8sha.plugin import dependencies
-
-            for line in dependencies.lines(self.session):
-                self._write("dependencies", line)
+        for path in sorted(self.session.folder.path.glob("dependencies-*.json")):
+            self._write("dependencies", json.loads(path.read_text()))
+            path.unlink()
 
     def before_end(self) -> None:
         """Collects edges, notes, and the facts of clusters without results, before the run's folder is deleted."""

@@ -8,8 +8,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, DependencyMap, parts_of
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.reports import exposure, legacy_findings
 from pytest_k8sha.reports.labels import plural
@@ -18,9 +19,6 @@ from pytest_k8sha.reports.model import Finding, Result, Selection
 from pytest_k8sha.reports.owners import Owners, namespace_of, namespace_of_ref
 from pytest_k8sha.reports.whatif import rows as whatif
 from pytest_k8sha.rules.judge import Judge
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.fix import Change
 
 HIDDEN = "[not shown]"
 """Replaces the name of another team, or of one of its namespaces or objects."""
@@ -67,10 +65,10 @@ class Scope:
     @cached_property
     def other_names(self) -> frozenset[str]:
         """The other namespaces and teams, except those of the cluster itself."""
-        namespaces = {name for name in (*self.owners.teams, *self.namespaces) if not self.is_shared(name)}
+        namespaces = {name for name in (*self.owners.teams, *self.namespaces) if not self._is_shared(name)}
         return frozenset((namespaces | (self.owners.names - {PLATFORM, UNASSIGNED})) - self.own_names)
 
-    def is_shared(self, namespace: str) -> bool:
+    def _is_shared(self, namespace: str) -> bool:
         from pytest_k8sha.rules.workloads.namespaces import is_system
 
         return (
@@ -82,7 +80,7 @@ class Scope:
         if self.selection.includes(namespace, team):
             return Relation.OWN
         if namespace:
-            if self.is_shared(namespace):
+            if self._is_shared(namespace):
                 return Relation.SHARED
             excluded = self.selection.namespaces and namespace not in self.selection.namespaces
             return Relation.OTHER if team or excluded else Relation.UNKNOWN
@@ -150,9 +148,18 @@ class Scope:
         self._narrow_details(narrowed, hidden)
         return narrowed
 
+    def narrow_map(self, dependencies: DependencyMap) -> DependencyMap:
+        """Keeps the calls from the selected namespaces, and hides the Services of other teams."""
+        edges = [edge for edge in dependencies.edges if parts_of(edge.caller)[1] in self.own_namespaces]
+        foreign = {parts_of(edge.target)[1] for edge in edges} - {"", *self.own_namespaces}
+        hidden = {namespace for namespace in foreign if not self._is_shared(namespace)}
+        return dependencies.only(
+            replace(e, target=HIDDEN, port=0, detail="") if parts_of(e.target)[1] in hidden else e for e in edges
+        )
+
     def _masked(self, finding: Finding, suite: str) -> Finding:
-        if finding.fix and any(c.kind == "NetworkPolicy" and self.names_others(_peers(c)) for c in finding.fix.changes):
-            finding = replace(finding, fix=None)  # it has the calls of other teams, and would cut them off without
+        if finding.fix and any(change.name.startswith(ALLOW_POLICY) for change in finding.fix.changes):
+            finding = replace(finding, fix=None)  # it shows other tenants' calls, and would cut them off without
         if finding.related:
             finding = replace(finding, related=tuple(ref for ref in finding.related if self._may_show(ref, finding)))
         if finding.verdict is not Verdict.FAILED:
@@ -293,13 +300,6 @@ def _is_cluster_wide(finding: Finding) -> bool:
 def _names_in_text(finding: Finding, suite: str) -> set[str]:
     names = references(f"{finding.subject}\n{finding.seen}")
     return names | set(_WORD.findall(finding.subject)) if suite == "tenancy" else names
-
-
-def _peers(change: Change) -> str:
-    """The namespaces that a new NetworkPolicy admits one by one."""
-    rules = change.body["spec"].get("ingress", ()) if change.action == "create" else ()
-    selectors = (peer.get("namespaceSelector", {}) for rule in rules for peer in rule.get("from", ()))
-    return " ".join(f"namespace {name}" for selector in selectors for name in selector.get("matchLabels", {}).values())
 
 
 def _count(findings: Iterable[Finding]) -> Counter[Verdict]:

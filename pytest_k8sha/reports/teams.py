@@ -11,7 +11,6 @@ from dataclasses import replace
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.reports import exposure
-from pytest_k8sha.reports.dependencies import scope as map_scope
 from pytest_k8sha.reports.model import ClusterView, Finding, ReportModel, Result, RunView, Selection
 from pytest_k8sha.reports.owners import APPLIED_FACT, TEAMS_FACT, Owners, by_cluster, namespace_of
 from pytest_k8sha.reports.team_scope import Relation, Scope
@@ -87,7 +86,7 @@ def narrow(model: ReportModel, selection: Selection) -> ReportModel:
         notes=[note for note in model.notes if note != model.filter_notice and not fleet.names_others(note)],
         selection=selection,
         owners=owners,
-        dependencies={name: map_scope.narrowed(m, scopes.get(name, fleet)) for name, m in model.dependencies.items()},
+        dependencies={name: scopes.get(name, fleet).narrow_map(m) for name, m in model.dependencies.items()},
     )
     filtered.notes.append(filtered.filter_notice)
     return filtered

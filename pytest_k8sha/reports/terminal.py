@@ -163,7 +163,7 @@ class Overview:
         if add_ons:
             text = f"add-ons with minor problems: {listed(add_ons, ADD_ONS)}"
             yield Part([(_TITLES, [cut(text, 1)]), (_TOP_FIXES, [cut(text, 2)])])
-        if any(problem.dependents for item in shown for problem in item.problems):
+        if any(problem.dependents for item in shown if not item.minor for problem in item.problems):
             yield Part([(_TITLES, [POSSIBLE])])
         hidden = Counter(problem.minor for item in items if item not in shown for problem in item.problems)
         counts = [f"{hidden[minor]:,} {kind}" for minor, kind in ((False, "urgent"), (True, "minor")) if hidden[minor]]

@@ -65,7 +65,7 @@ class Address(NamedTuple):
 def addresses(text: str, key: str = "") -> Iterator[Address]:
     """Yields the addresses in the value of ``key``, or in a file or script."""
     upstreams = set(re.findall(r"^[ \t]*upstream\s+(\S+)\s*\{", text, re.MULTILINE))  # names that nginx defines
-    is_value, key = "\n" not in text.strip(), _words(key)
+    is_value, key = "\n" not in text.strip(), _normalised(key)
     if _is_excluded(key):
         return
     parent, depth = "", 0
@@ -76,14 +76,14 @@ def addresses(text: str, key: str = "") -> Iterator[Address]:
         indent = len(content) - len(content.lstrip(" \t-"))
         parent = parent if indent > depth else ""
         if not _is_excluded(parent):
-            found = _in_line(content, line, key if is_value else parent, is_value=is_value and bool(key))
-            yield from (address for address in found if address.host not in upstreams)
+            in_line = _in_line(content, line, key if is_value else parent, is_value=is_value and bool(key))
+            yield from (address for address in in_line if address.host not in upstreams)
             if content[-1] in ":=[|>-" and (opens := _OPENING_KEY.search(content[-200:])):
-                parent, depth = _words(opens[1]), indent
+                parent, depth = _normalised(opens[1]), indent
 
 
 @lru_cache(maxsize=4096)
-def _words(key: str) -> str:
+def _normalised(key: str) -> str:
     """``spring.dataSource_URL`` becomes ``spring data source url``."""
     return " ".join(re.findall(r"[a-z0-9]+", re.sub(r"(?<=[a-z])(?=[A-Z][a-zA-Z])", " ", key).lower()))
 
@@ -91,7 +91,7 @@ def _words(key: str) -> str:
 @lru_cache(maxsize=4096)
 def is_secret(key: str) -> bool:
     """Whether a key names a credential. ``TOKEN_URL`` does not."""
-    return bool(SENSITIVE.search(_words(key))) and not _is_host_key(_words(key))
+    return bool(SENSITIVE.search(_normalised(key))) and not _is_host_key(_normalised(key))
 
 
 @lru_cache(maxsize=4096)
@@ -109,41 +109,39 @@ def _in_line(content: str, line: str, key: str, *, is_value: bool) -> Iterator[A
     command, is_first, has_secret, value_end = "", not is_value, False, 0
     is_whole, has_at = is_value and not re.search(r"[^,]\s", content.strip()), "@" in line
     for match in _WORD.finditer(content):
-        word = match["word"]
+        item = match["word"]
         if match["end"]:
             command, key, is_first, value_end = "", "", True, 0
             continue
-        if word == "-":
+        if item == "-":  # of a list in YAML
             continue
         if value_end and "," not in content[value_end : match.start()] and not _is_excluded(key):
             key = ""
-        is_url = "://" in word
-        if not is_url and (match["assigns"] or word.endswith(":") or word.startswith("-")):
-            is_prose = value_end and not word.startswith("-") and _is_excluded(key) and not is_secret(key)
-            key, value_end = key if is_prose and " " in content[value_end : match.start()] else _words(word), 0
+        is_url = "://" in item
+        if not is_url and (match["assigns"] or item.endswith(":") or item.startswith("-")):
+            is_prose = value_end and not item.startswith("-") and _is_excluded(key) and not is_secret(key)
+            key, value_end = key if is_prose and " " in content[value_end : match.start()] else _normalised(item), 0
             has_secret |= is_secret(key)
-        elif _CLIENTS.fullmatch(word.rpartition("/")[2]) and not (is_url or is_value or _is_excluded(key)):
-            command, key = word, ""
-        elif is_first and not key and word.replace("_", "").isalpha():  # a directive, or a program
-            key = _words(word)
+        elif _CLIENTS.fullmatch(item.rpartition("/")[2]) and not (is_url or is_value or _is_excluded(key)):
+            command, key = item, ""
+        elif is_first and not key and item.replace("_", "").isalpha():  # a directive, or a program
+            key = _normalised(item)
         else:
             value_end = match.end()
-            if (command or "." in word or ":" in word or _is_host_key(key)) and not _is_excluded(key):
+            if (command or "." in item or ":" in item or _is_host_key(key)) and not _is_excluded(key):
                 # What stands before an @ may be a user or a password.
                 is_user = has_at and "@" in _NEXT_URL.split(line[value_end : value_end + 500], 1)[0]
-                is_called, is_safe = (
-                    bool(command) and key not in {"u", "user", "o", "output"},
-                    not (has_secret or is_user),
-                )
-                yield from _in_word(word, key, is_called=is_called, is_whole=is_whole, is_safe=is_safe)
-            has_secret |= is_url and any(is_secret(part.rpartition("/")[2][-30:]) for part in word.split("=")[:-1])
+                is_called = bool(command) and key not in {"u", "user", "o", "output"}
+                is_safe = not (has_secret or is_user)
+                yield from _in_item(item, key, is_called=is_called, is_whole=is_whole, is_safe=is_safe)
+            has_secret |= is_url and any(is_secret(part.rpartition("/")[2][-30:]) for part in item.split("=")[:-1])
         is_first = False
 
 
-def _in_word(word: str, key: str, *, is_called: bool, is_whole: bool, is_safe: bool) -> Iterator[Address]:
+def _in_item(item: str, key: str, *, is_called: bool, is_whole: bool, is_safe: bool) -> Iterator[Address]:
     is_host_key = _is_host_key(key)
     is_address_key = is_host_key or bool(_ADDRESS_KEY.search(key))
-    scheme, is_url, rest = word.lower().partition("://") if "://" in word else ("", "", word.lower())
+    scheme, is_url, rest = item.lower().partition("://") if "://" in item else ("", "", item.lower())
     scheme = scheme.rpartition(":")[2]
     if _NOT_NETWORK.match(scheme):
         return
@@ -151,7 +149,7 @@ def _in_word(word: str, key: str, *, is_called: bool, is_whole: bool, is_safe: b
     if re.search(r"[/?#;]", user):  # the @ is in the path or the query, or the password has such a character
         rest, is_safe = f"{re.split(r'[/?#;]', user, maxsplit=1)[0].rpartition('@')[2]},{rest}", False
     authority, *path = re.split(r"[/?#;\\)}]", rest.removeprefix("//" if at else ""), maxsplit=1)
-    is_safe = is_safe and not _DOCUMENT.search(f"{key} {word.lower()}")
+    is_safe = is_safe and not _DOCUMENT.search(f"{key} {item.lower()}")
     for part in authority.split(","):
         if not (match := _HOST_PORT.fullmatch(part)) or int(match[2] or 0) > 65535:
             continue

@@ -49,8 +49,8 @@ def declared_edges(objects: Sequence[Object]) -> list[Edge]:
 def declared_map(lists: Snapshot, namespaces: Collection[str] = ()) -> DependencyMap:
     """Returns the calls from ``namespaces``, or from all. A kind that may not be listed becomes a gap. Raises
     `RequestError` if the API server fails."""
-    whole = lists.derived(("dependency map", *namespaces), lambda: _read(lists, namespaces))
-    return whole.only(e for e in whole.edges if parts_of(e.caller)[1] in namespaces) if namespaces else whole
+    result = lists.derived(("dependency map", *namespaces), lambda: _read(lists, namespaces))
+    return result.only(e for e in result.edges if parts_of(e.caller)[1] in namespaces) if namespaces else result
 
 
 def with_backends(lists: Snapshot, edges: Collection[Edge]) -> DependencyMap:
@@ -71,10 +71,9 @@ def _of_source(lists: Snapshot) -> DependencyMap | None:
     """Returns None unless the cluster is a twin."""
     with ApiError.suppress(403, 404):
         if text := annotations_of(lists.namespace("kube-system")).get(ANNOTATION):
-            data = None
             with suppress(ValueError, RecursionError, zlib.error):
-                data = json.loads(zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED))
-            return DependencyMap.from_dict(data)
+                text = json.loads(zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED))
+            return DependencyMap.from_dict(text)
     return None
 
 
@@ -154,17 +153,14 @@ def _workloads(objects: Sequence[Object]) -> dict[str, list[Object]]:
     workload too."""
     owners = {str(ObjectRef.of(obj)): owner_of(obj) for obj in objects if obj["kind"] in {"ReplicaSet", "Job"}}
 
-    def top(name: str, owner: Mapping[str, str] | None) -> str:
-        if not owner or owner["kind"] == "Node":
-            return name
-        name = f"{owner['kind']} {parts_of(name)[1]}/{owner['name']}"
-        return top(name, owners.get(name)) if owner["kind"] in {"ReplicaSet", "Job"} and name not in looped else name
+    def above(name: str, owner: Mapping[str, str] | None) -> str:
+        return f"{owner['kind']} {parts_of(name)[1]}/{owner['name']}" if owner and owner["kind"] != "Node" else name
 
-    looped = {name for name, owner in owners.items() if owner.get("kind") in {"ReplicaSet", "Job"}}
     templates, pods = [], []
     for obj in objects:
         if obj["kind"] == "Pod" and not is_terminated(obj):
-            pods.append((top(str(ObjectRef.of(obj)), owner_of(obj)), obj))
+            name = above(str(ObjectRef.of(obj)), owner_of(obj))
+            pods.append((above(name, owners.get(name)), obj))
         elif obj["kind"] in _TEMPLATES and (template := value_at(obj, _TEMPLATES[obj["kind"]])):
             is_over = obj["kind"] == "Job" and (owner_of(obj) or value_at(obj, "status.completionTime"))
             templates += [] if is_over else [(str(ObjectRef.of(obj)), template)]
@@ -191,14 +187,12 @@ def _route_edges(route: Object, services: Services) -> Iterator[Edge]:
             references += [(host, service)] if (service := value_at(backend, "service")) else []
     elif route.get("apiVersion", "").startswith(GATEWAY_API):
         backends = [backend for rule in spec.get("rules") or () for backend in rule.get("backendRefs") or ()]
-        used = [
-            backend for backend in backends if backend.get("kind", "Service") == "Service" and backend.get("weight", 1)
-        ]
+        used = [ref for ref in backends if ref.get("kind", "Service") == "Service" and ref.get("weight", 1)]
         references += [(host, backend) for host in spec.get("hostnames") or [""] for backend in used]
     for host, reference in references:
         key, port = (reference.get("namespace") or _key(route)[0], reference.get("name")), reference.get("port") or 0
         if isinstance(port, dict):
-            named = {p.get("name"): p["port"] for p in services.specs.get(key, {}).get("ports") or ()}
-            port = port.get("number") or named.get(port.get("name"), 0)
+            numbers = {p.get("name"): p["port"] for p in services.specs.get(key, {}).get("ports") or ()}
+            port = port.get("number") or numbers.get(port.get("name"), 0)
         if target := services.resolve(Address(f"{key[1]}.{key[0]}.svc", port, True, False), ""):  # noqa: FBT003
             yield Edge(str(ObjectRef.of(route)), *target, "route", host)

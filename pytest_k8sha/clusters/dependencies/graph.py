@@ -10,6 +10,8 @@ from typing import Any, get_args
 from pytest_k8sha.clusters.dependencies.edges import Edge, Need, Source
 from pytest_k8sha.core.grouping import grouped
 
+ALLOW_POLICY = "allow-calls-to-"
+"""How the names of the NetworkPolicies begin with which a patch admits the known calls of other tenants."""
 MAX_DEPENDENTS = 100
 """`DependencyMap.dependents` stops here, so that asking for every workload takes linear time."""
 
@@ -72,7 +74,7 @@ class DependencyMap:
     @property
     def gap_text(self) -> str:
         """Says what the map lacks. Empty if everything could be read."""
-        by_reason = grouped((reason, what) for what, reason in self.gaps.items())
+        by_reason = grouped((reason, kind) for kind, reason in self.gaps.items())
         return "; ".join(f"{', '.join(names)} could not be read ({reason})" for reason, names in by_reason.items())
 
     @cached_property

@@ -40,9 +40,9 @@ def settings(pod: Object, namespace: str, config_maps: ConfigMaps) -> Iterator[t
         for name, value in environment.items():
             port = environment.get(f"{name.removesuffix('HOST')}PORT", "") if name.endswith("HOST") else ""
             yield "environment", name, name, f"{value}:{port}" if port.isdigit() and ":" not in value else value
-        if words := [*(container.get("command") or ()), *(container.get("args") or ())]:
+        if arguments := [*(container.get("command") or ()), *(container.get("args") or ())]:
             line = " ".join(
-                f";{word};" if len(word.split()) > 1 and word[0] != "-" else word for word in map(str, words)
+                f";{item};" if len(item.split()) > 1 and item[0] != "-" else item for item in map(str, arguments)
             )
             yield "arguments", f"container {container['name']}", "", _expanded(line.replace(" ;", " ; "), environment)
         for mount in container.get("volumeMounts") or ():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
+from statistics import fmean
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap, parts_of
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 
 WIDTH, HEIGHT, _COLUMN, _GAP = 164, 38, 214, 12
 MAX_CALLS = 80
-"""A larger map is drawn by namespace, and a namespace with more calls is only listed."""
+"""A map with more than half as many calls is drawn by namespace. A namespace with more is only listed."""
 
 Call = tuple[str, str]
 
@@ -35,9 +36,8 @@ def drawings(dependencies: DependencyMap, budget: int) -> Iterator[Drawing]:
     """Yields drawings with at most ``budget`` calls in all."""
     single = {service: names[0] for service, names in dependencies.backends.items() if len(names) == 1}
     calls = grouped(((edge.caller, single.get(edge.target, edge.target)), edge) for edge in dependencies.edges)
-    groups = grouped(
-        (f"Calls from {parts_of(call[0])[1]}" if len(calls) > MAX_CALLS // 2 else "All calls", call) for call in calls
-    )
+    is_small = len(calls) <= MAX_CALLS // 2
+    groups = grouped(("All calls" if is_small else f"Calls from {parts_of(call[0])[1]}", call) for call in calls)
     for title, members in sorted(groups.items()):
         if budget > 0:
             drawing = Drawing(title, {call: calls[call] for call in members[:budget]})
@@ -55,9 +55,7 @@ def _columns(calls: list[Call]) -> dict[str, int]:
             columns[node] = 1 + max(map(column, callers.get(node, ())), default=-1)
         return columns[node]
 
-    for caller, target in calls:
-        column(target), column(caller)
-    return columns
+    return {node: column(node) for call in calls for node in reversed(call)}
 
 
 def _laid_out(drawing: Drawing) -> Drawing:
@@ -73,10 +71,8 @@ def _laid_out(drawing: Drawing) -> Drawing:
     slots = grouped((slot[0], slot) for slot in dict.fromkeys(slot for chain in chains.values() for slot in chain))
     for column, members in sorted(slots.items()):
         bottom = 0
-        wanted = {
-            slot: sum(middle.get(a, 0) for a in before.get(slot, ())) // len(before.get(slot, "1")) for slot in members
-        }
-        for slot in sorted(members, key=wanted.__getitem__):
+        heights = {slot: fmean([middle[earlier] for earlier in before.get(slot, ())] or [0]) for slot in members}
+        for slot in sorted(members, key=heights.__getitem__):
             half = HEIGHT // 2 if slot[2] else 0
             middle[slot] = bottom + _GAP + half
             bottom = middle[slot] + half

@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core.safety import hash_chain, record_line
 
 _ROLES = frozenset({"operator", "witness", "approver", "owner", "participants", "answered_by"})
@@ -27,6 +26,7 @@ _FREE_FORM = frozenset({"details", "diagnostics", "tables", "measures", "capabil
 _BEFORE, _AFTER = r"(?:(?<![A-Za-z0-9])|(?<=\\[nt]))", r"(?![A-Za-z0-9])"
 """Word boundaries that also hold inside Chinese text, which has no spaces, and after an escaped line end."""
 _URL_HOST = r"://(?:[^\s/@\"']+@)?([A-Za-z0-9][A-Za-z0-9._-]*[A-Za-z0-9])"
+_MAP_HOST = r"[a-z0-9*-]+(\.[a-z0-9-]+)+"
 _ADDRESSES = (
     r"(?P<email>[A-Za-z0-9][A-Za-z0-9._%+-]{0,63}@(?:[A-Za-z0-9-]+\.)+[A-Za-z]{2,})",
     (
@@ -48,24 +48,12 @@ class Pseudonyms:
     ) -> None:
         self.counts: Counter[str] = Counter()
         self._pseudonyms: dict[str, str] = {}
-        records = list(records)
         fields = [field for record in records for line in record.lines for field in _fields("", line["data"])]
         people = {value for key, value in fields if key in _ROLES}
         people |= {re.split(r"[<(\uff08]", person)[0] for person in people}  # Ada Okafor <ada@example.com>
         sources = [*(value for _, value in fields), *attachments]
         hosts = {host for text in sources for host in re.findall(_URL_HOST, text) if "." in host}
-        edges = [
-            e
-            for r in records
-            for n in r.lines
-            if n["kind"] == "dependencies"
-            for e in DependencyMap.from_dict(n["data"]).edges
-        ]
-        hosts |= {
-            edge.detail if edge.source == "route" else edge.target
-            for edge in edges
-            if edge.source == "route" or " " not in edge.target
-        }
+        hosts |= {text for key, text in fields if key in {"target", "detail"} and re.fullmatch(_MAP_HOST, text)}
         email, address, user = _ADDRESSES
         groups = [email, address, _group("host", hosts), _group("text", texts), _group("person", people), user]
         # A match that begins or ends with a Chinese character needs no boundary there.

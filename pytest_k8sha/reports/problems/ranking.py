@@ -76,7 +76,7 @@ def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
         remedy = cause.remedy if cause else ""
     if cause and first.purpose and (event := cause.stops.get(first.variant)):
         text += f": {_OUTAGES[first.purpose]} {event}"
-    if dependents := list(dict.fromkeys(name for problem in group for name in problem.dependents)):
+    if not first.minor and (dependents := list(dict.fromkeys(name for p in group for name in p.dependents))):
         with_dependents = {problem.object for problem in group if problem.dependents}
         pronoun = "them" if len(with_dependents) > 1 else with_dependents.pop().partition(" ")[2] if group[1:] else "it"
         text += f"; {depend_on(dependents, pronoun)}"

@@ -77,40 +77,24 @@ def answers(model: ReportModel) -> list[Answer]:
     """Returns an answer for each cluster with a rehearsal, starting with the most failures."""
     clusters = sorted((c for c in model.clusters if _was_rehearsed(c.results)), key=lambda c: -c.totals.failed)
     by_cluster = {c.name: [result for result in c.results if result.check.startswith(_CHECKS)] for c in clusters}
-    return [
-        Answer(name, results, _sentences(results), _unknown(results), _outages(results, model.dependencies.get(name)))
-        for name, results in by_cluster.items()
-    ]
+    outages = {name: _outages(by_cluster[name], m) for name, m in model.dependencies.items() if name in by_cluster}
+    return [Answer(name, r, _sentences(r), _unknown(r), outages.get(name, [])) for name, r in by_cluster.items()]
 
 
-def _outages(results: Sequence[Result], dependencies: DependencyMap | None) -> list[str]:
-    if not (dependencies and dependencies.edges):
-        return []
+def _outages(results: Sequence[Result], dependencies: DependencyMap) -> list[str]:
     accepted = {finding.subject for result in results for finding in result.findings if finding.accepted}
     effects = (row for result in results for row in rows.effects(result) if row.verdict in _OPEN and not row.blocker)
+    outages = grouped(((row.action, row.scenario), row) for row in effects if row.before and not row.lowest)
     merged: dict[str, tuple[int, Sentence]] = {}
-    for (action, scenario), down in grouped(
-        ((r.action, r.scenario), r) for r in effects if r.before and not r.lowest
-    ).items():
-        names = {row.workload for row in down}
-        for row in (row for row in down if row.workload not in accepted):
-            if dependents := dependencies.dependents(row.workload, names):
-                state = (
-                    "may be down"
-                    if row.verdict is Verdict.INCONCLUSIVE
-                    else "is briefly down"
-                    if row.after
-                    else "is down"
-                )
-                text = f"{row.workload} {state}; {depend_on(dependents)}"
-                text = (
-                    text
-                    if action == "lose"
-                    else f"After {'the upgrade' if action == 'upgrade' else f'draining {scenario}'}, {text}"
-                )
-                merged.setdefault(text, (-len(dependents), Sentence(row.verdict, text)))[1].losses += [scenario] * (
-                    action == "lose"
-                )
+    for (action, scenario), down in outages.items():
+        start = {"lose": "", "upgrade": "After the upgrade, "}.get(action, f"After draining {scenario}, ")
+        workloads = {row.workload for row in down}
+        for row in down:
+            if row.workload not in accepted and (dependents := dependencies.dependents(row.workload, workloads)):
+                state = "is down" if row.verdict is Verdict.FAILED else "may be down"
+                text = f"{start}{row.workload} {state}; {depend_on(dependents)}"
+                _, sentence = merged.setdefault(text, (-len(dependents), Sentence(row.verdict, text)))
+                sentence.losses += [] if start else [scenario]
     return [sentence.text for _, sentence in sorted(merged.values(), key=lambda pair: pair[0])]
 
 

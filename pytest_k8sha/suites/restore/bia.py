@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
+from functools import partial, reduce
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -49,15 +49,17 @@ def loaded(path: Path | None) -> Bia:
     ],
     reads=["cronjobs.batch", "jobs.batch", "replicasets.apps"],
 )
-def check_dependencies(restore_plan: Plan, judge: Judge, cluster: Cluster) -> None:
+def check_real_dependencies(restore_plan: Plan, judge: Judge, cluster: Cluster) -> None:
     """Also compares the file with the declared calls of the cluster, and the observed ones in the plan's records."""
-    fitting(judge, bia := loaded(restore_plan.bia))
-    observed = DependencyMap()
-    for line in (line for path in restore_plan.records for line in Reader(path).lines):
-        if line["kind"] == "dependencies":
-            observed = observed.with_line(line["data"])
-    declared = declared_map(cluster.snapshot).as_dict()
-    bia_map.compare(judge, bia, observed.with_line({**declared, "whole": True}))
+    check_dependencies(restore_plan, judge)
+    recorded = (line for path in restore_plan.records for line in Reader(path).lines)
+    lines = [line["data"] for line in recorded if line["kind"] == "dependencies"]
+    lines.append({**declared_map(cluster.snapshot).as_dict(), "whole": True})
+    bia_map.compare(judge, loaded(restore_plan.bia), reduce(DependencyMap.with_line, lines, DependencyMap()))
+
+
+def check_dependencies(restore_plan: Plan, judge: Judge) -> None:
+    fitting(judge, loaded(restore_plan.bia))
 
 
 def fitting(judge: Judge, bia: Bia) -> None:

@@ -19,20 +19,19 @@ def compare(judge: Judge, bia: Bia, dependencies: DependencyMap) -> None:
     by_name = {name: entry for entry in entries for name in entry.workloads or [entry.name]}
 
     def entry_of(node: str) -> Service | Resource | None:
-        names = (
-            name for n in (node, *dependencies.backends.get(node, ())) for name in (n.partition(" ")[2], parts_of(n)[2])
-        )
+        nodes = node, *dependencies.backends.get(node, ())
+        names = (name for each in nodes for name in (each.partition(" ")[2], parts_of(each)[2]))
         return next((by_name[name] for name in names if name in by_name), None)
 
     calls = grouped((edge.caller, edge) for edge in dependencies.needed if edge.source != "route")
     behind = {name: entry_of(service) for service, names in dependencies.backends.items() for name in names}
     callers = grouped((entry.name, name) for name in calls if (entry := entry_of(name) or behind.get(name)))
-    gaps = {what: why for what, why in dependencies.gaps.items() if not what.endswith(("Routes", "Ingresses"))}
+    gaps = {kind: why for kind, why in dependencies.gaps.items() if not kind.endswith(("Routes", "Ingresses"))}
     if gaps and (callers or any(entry.workloads for entry in entries)):
         judge.unsure(ObjectRef.for_name("the dependency map"), DependencyMap(gaps=gaps).gap_text)
     for service in bia.services:
-        queue, seen = [*callers.get(service.name, ())], {service.name, *service.dependencies}
-        seen |= {resource.name for resource in bia.critical_resources if service.name in resource.services}
+        queue, covered = [*callers.get(service.name, ())], {service.name, *service.dependencies}
+        resources = {resource.name for resource in bia.critical_resources if service.name in resource.services}
         if not queue and service.workloads:
             judge.skip(ObjectRef.for_name(service.name), "the dependency map has no call from its workloads")
         for edge in (edge for caller in queue for edge in calls.get(caller, ())):
@@ -40,14 +39,14 @@ def compare(judge: Judge, bia: Bia, dependencies: DependencyMap) -> None:
             name = other.name if other else edge.target
             if other is None:  # no entry answers for what is behind it
                 queue += [workload for workload in dependencies.backends.get(name, ()) if workload not in queue]
-            if name in seen or (other is None and parts_of(name)[2] in seen):
+            if name in covered or (other is None and parts_of(name)[2] in covered):
                 continue
-            seen.add(name)
+            covered.add(name)
             ref = ObjectRef.for_name(f"{service.name} -> {name}")
             verb = "calls" if edge.source == "observed" else "may call"
             call = f"{edge.caller} {verb} {edge.target} ({edge.source}: {edge.detail})"
-            remedy = f"add {name} to the dependencies of {service.name}, or accept this if it works without"
-            if edge.caller in callers[service.name] or other:
+            remedy = f"list {name} under the dependencies of {service.name}, or under the workloads of an entry"
+            if (other or edge.caller in callers[service.name]) and name not in resources:
                 judge.bad(ref, seen=f"{call}, and the file omits that", remedy=remedy, code="dependency-omitted")
             if other and other.rto is not None and other.rto > service.rto:
                 text = f"{call}; the RTO is {service.rto:g} s, and that of {name} is {other.rto:g} s"

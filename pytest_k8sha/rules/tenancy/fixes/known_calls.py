@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.dependencies.graph import parts_of
@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.rules.tenancy.fixes import pod_specs
 from pytest_k8sha.rules.tenancy.network import evaluate, policy
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.workloads import ingresses
 
 if TYPE_CHECKING:
@@ -26,26 +27,23 @@ def _pods(cluster: Cluster, namespace: str, selector: Mapping[str, str] | None) 
             yield Pod.of(obj, Namespace(namespace))
 
 
-def allow_rule(cluster: Cluster, edge: Edge, today: Sequence[policy.Policy]) -> tuple[Object, Object] | None:
-    """Returns the pods that an edge leads to, and the ingress rule for it. None unless it is open ``today``."""
-    (kind, home, name), (_, namespace, target), current = (
-        parts_of(edge.caller),
-        parts_of(edge.target),
-        cluster.snapshot.current,
-    )
+def allow_rules(cluster: Cluster, edge: Edge) -> list[tuple[Object, Object]]:
+    """Returns the pods that an edge leads to with the ingress rule for it, unless a policy blocks the edge today."""
+    (kind, home, name), (_, namespace, target) = parts_of(edge.caller), parts_of(edge.target)
+    current, today = cluster.snapshot.current, Rules.of(cluster, namespace).policies
     spec: Object = next((s["spec"] for s in current("v1", "Service", namespace) if name_of(s) == target), {})
     labels = labels_of((pod_specs.read(cluster, home) or {}).get(f"{kind} {name}", {}))
     caller = Pod(name, Namespace.of(cluster.snapshot.namespace(home)), "", labels)
     ports, pods = [], list(_pods(cluster, namespace, spec.get("selector")))
-    for port in (p for p in spec.get("ports") or () if edge.port in {0, p["port"], p.get("targetPort")}):
+    for port in (p for p in spec.get("ports") or [{"port": 0}] if edge.port in {0, p["port"], p.get("targetPort")}):
         protocol, to = port.get("protocol", "TCP"), port.get("targetPort", port["port"])
         ends = [(pod, number) for pod in pods for number in (pod.number(to, protocol) if isinstance(to, str) else [to])]
         if any(evaluate.judge(today, "Ingress", caller, pod, protocol, number).allowed for pod, number in ends):
-            ports.append({"protocol": protocol, "port": to})
+            ports.append({"protocol": protocol, "port": to} if to else {"protocol": protocol})
     workloads = current("apps/v1", kind, home) if kind in pod_specs.CONTROLLERS["apps/v1"] else []
     selector = next((obj["spec"]["selector"] for obj in workloads if name_of(obj) == name), {"matchLabels": labels})
     peer = {"namespaceSelector": {"matchLabels": {policy.NAME_LABEL: home}}, "podSelector": selector}
-    return ({"matchLabels": spec["selector"]}, {"from": [peer], "ports": ports}) if ports else None
+    return [({"matchLabels": spec["selector"]}, {"from": [peer], "ports": ports})] if ports else []
 
 
 def is_served_by_pods(cluster: Cluster, route: Object, excluded: Collection[str]) -> bool:
@@ -59,11 +57,9 @@ def is_served_by_pods(cluster: Cluster, route: Object, excluded: Collection[str]
 
     if route["kind"] != "Ingress":
         return False
-    own = marks({"status": route.get("status")}) or marks(ingresses.class_of(route, ingresses.classes(cluster)) or {})
-    entries = [
-        s
-        for s in cluster.snapshot.current("v1", "Service")
-        if s["spec"].get("type") in {"LoadBalancer", "NodePort"} and own & marks(s)
-    ]
+    ingress_class = ingresses.class_of(route, ingresses.classes(cluster)) or {}
+    identity = marks({"status": route.get("status")}) or marks(ingress_class)
+    services = (s for s in cluster.snapshot.current("v1", "Service") if identity & marks(s))
+    entries = (s for s in services if s["spec"].get("type") in {"LoadBalancer", "NodePort"})
     pods = [pod for s in entries for pod in _pods(cluster, s["metadata"]["namespace"], s["spec"].get("selector"))]
     return bool(pods) and not any(pod.host_network or pod.namespace.name in excluded for pod in pods)

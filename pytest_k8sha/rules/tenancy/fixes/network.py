@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.dependencies.declared import declared_map
-from pytest_k8sha.clusters.dependencies.graph import parts_of
+from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, parts_of
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import K8shaError
@@ -27,8 +27,7 @@ NAME = "deny-other-tenants"
 
 @dataclass(frozen=True)
 class Isolation:
-    """The fix for a tenant, and the NetworkPolicies of each namespace that it changes, as they are afterwards but
-    without those for known calls."""
+    """The fix for a tenant, and the NetworkPolicies that each changed namespace then has, except for known calls."""
 
     fix: Fix
     policies: Mapping[str, Sequence[policy.Policy]]
@@ -56,30 +55,25 @@ def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Iso
         return None
     dependencies = declared_map(cluster.snapshot)
     calls = [e for e in dependencies.edges if parts_of(e.target)[1] in closed and parts_of(e.caller)[1] in foreign]
-    admitted, allowing = {}, dict[str, dict[str, Any]]()
-    for edge in calls:
+    if any(edge.source == "route" for edge in calls):  # its controller is unknown
+        return None
+    rules = [(edge, *rule) for edge in calls for rule in known_calls.allow_rules(cluster, edge)]
+    allowing: dict[str, dict[str, Any]] = {}
+    for edge, pods, rule in rules:
         _, namespace, service = parts_of(edge.target)
-        if edge.source == "route":  # of another tenant, whose controller is unknown
-            return None
-        if found := known_calls.allow_rule(cluster, edge, Rules.of(cluster, namespace).policies):
-            # It is created first, and must not isolate its pods from the clients that the next policy admits.
-            rules = [_narrowed({}, allowed)] * any(
-                change.name == NAME and change.action == "create" for change in closed[namespace][0]
-            )
-            manifest = allowing.setdefault(
-                edge.target, _manifest(f"allow-calls-to-{service}", namespace, found[0], rules)
-            )
-            manifest["spec"]["ingress"] += [found[1]] * (found[1] not in manifest["spec"]["ingress"])
-            admitted[f"{edge.caller.partition(' ')[2]} to {namespace}/{service}"] = None
+        # It is created first, and must not isolate its pods from the clients that the new default deny admits.
+        first = [change.body["spec"]["ingress"][0] for change in closed[namespace][0] if change.action == "create"]
+        spec = allowing.setdefault(edge.target, _manifest(ALLOW_POLICY + service, namespace, pods, first))["spec"]
+        spec["ingress"] += [] if rule in spec["ingress"] else [rule]
+    kept = listed(f"{edge.caller.partition(' ')[2]} → {edge.target.partition(' ')[2]}" for edge, _, _ in rules)
     summary = (
         f"Admit connections to {listed(closed)} only from the current namespaces of {tenant} and of the "
         "platform; the pods of other tenants lose access, and so do hostNetwork pods on other nodes, such as a "
         "metrics scraper. Egress and DNS do not change. Calls of other tenants that the dependency map does not know "
-        f"are not allowed{f' ({dependencies.gap_text})' if dependencies.gaps else ''}"
-        f"{f'; it keeps {listed(admitted)}' if admitted else ''}."
+        f"are not allowed{dependencies.gap_text and f' ({dependencies.gap_text})'}{kept and f'; it allows {kept}'}."
     )
-    creations = (changes.create(manifest) for manifest in allowing.values())
-    fix = Fix(summary, (*creations, *(change for needed, _ in closed.values() for change in needed)))
+    closing = (change for needed, _ in closed.values() for change in needed)
+    fix = Fix(summary, (*map(changes.create, allowing.values()), *closing))
     return Isolation(fix, {name: policies for name, (_, policies) in closed.items()})
 
 
