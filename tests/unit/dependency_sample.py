@@ -28,7 +28,7 @@ def deployment(
     container = {"name": "app", "image": "example.com/app:1", "env": variables, "args": [*args]}
     pod: Object = {"containers": [container]}
     if mounts:
-        container["volumeMounts"] = [{"name": "files", "mountPath": "/etc/app"}]  # type: ignore[list-item]
+        container["volumeMounts"] = [{"name": "files", "mountPath": "/etc/app"}]
         pod["volumes"] = [{"name": "files", "configMap": {"name": mounts}}]
     template = {"metadata": {"labels": labels}, "spec": pod}
     return manifest("apps/v1", "Deployment", path, spec={"selector": {"matchLabels": labels}, "template": template})

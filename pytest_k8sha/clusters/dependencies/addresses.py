@@ -43,6 +43,9 @@ _DOCUMENT = re.compile(
 )
 _NOT_NETWORK = re.compile(r"(file|unix|s3a?|gs|spiffe|docker|classpath|sqlite3?|vault|secret|fd|k8s|kubernetes)$")
 _CLIENTS = re.compile(r"curl|wget|nc|ncat|nslookup|ping|telnet|grpcurl|wait-for(-it)?(\.sh)?")
+_MAY_HAVE_ADDRESS = re.compile(
+    rf"[.:][\w/]|host|addr|server|point|ur[il]|stream|seed|source|pass|-h|{_CLIENTS.pattern}"
+)
 _TOP_LEVEL = re.compile(
     r"\.(com|net|org|edu|gov|info|biz|cloud|dev|app|tech|aws|internal|global|local|lan|corp|example|test|\d+"
     r"|(?!py|sh|js|ts|md|db|rb|so|go|id)[a-z]{2})$"
@@ -66,18 +69,17 @@ def addresses(text: str, key: str = "") -> Iterator[Address]:
     """Yields the addresses in the value of ``key``, or in a file or script."""
     upstreams = set(re.findall(r"^[ \t]*upstream\s+(\S+)\s*\{", text, re.MULTILINE))  # names that nginx defines
     is_value, key = "\n" not in text.strip(), _normalised(key)
-    if _is_excluded(key):
-        return
     parent, depth = "", 0
-    for line in _BLOCK_COMMENT.sub("", text).splitlines():
+    for line in () if _is_excluded(key) else _BLOCK_COMMENT.sub("", text).splitlines():
         content = _COMMENT.split(line, 1)[0].rstrip()
         if not content:
             continue
         indent = len(content) - len(content.lstrip(" \t-"))
         parent = parent if indent > depth else ""
         if not _is_excluded(parent):
-            in_line = _in_line(content, line, key if is_value else parent, is_value=is_value and bool(key))
-            yield from (address for address in in_line if address.host not in upstreams)
+            if _is_host_key(outer := key if is_value else parent) or _MAY_HAVE_ADDRESS.search(content.lower()):
+                in_line = _in_line(content, line, outer, is_value=is_value and bool(key))
+                yield from (address for address in in_line if address.host not in upstreams)
             if content[-1] in ":=[|>-" and (opens := _OPENING_KEY.search(content[-200:])):
                 parent, depth = _normalised(opens[1]), indent
 

@@ -7,7 +7,7 @@ import json
 import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.addresses import Address, addresses
@@ -18,7 +18,7 @@ from pytest_k8sha.clusters.dependencies.settings import config_map_names, settin
 from pytest_k8sha.clusters.kube.data_keys import without_masking
 from pytest_k8sha.clusters.kube.label_index import SelectorIndex
 from pytest_k8sha.clusters.kube.objects import annotations_of, is_terminated, labels_of, owner_of, value_at
-from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
@@ -69,7 +69,7 @@ def packed(dependencies: DependencyMap) -> str:
 
 def _of_source(lists: Snapshot) -> DependencyMap | None:
     """Returns None unless the cluster is a twin."""
-    with ApiError.suppress(403, 404):
+    with ApiError.suppress(403, 404), suppress(KindNotServed):
         if text := annotations_of(lists.namespace("kube-system")).get(ANNOTATION):
             with suppress(ValueError, RecursionError, zlib.error):
                 text = json.loads(zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED))
@@ -84,8 +84,8 @@ def _read(lists: Snapshot, namespaces: Collection[str]) -> DependencyMap:
         def keep_used(page: list[Object]) -> None:
             page[:] = [obj for obj in page if _key(obj) in names]
 
-        resource = without_masking(lists.client).resource("v1", "ConfigMap")
-        used = _listed("ConfigMap", lambda n: resource.list(n, each_page=keep_used), namespaces, gaps) if names else []
+        resource = partial(without_masking(lists.client).resource, "v1", "ConfigMap")
+        used = _listed("ConfigMap", lambda n: resource().list(n, each_page=keep_used), namespaces, gaps)
         return {_key(obj): obj.get("data") or {} for obj in used}
 
     routes = [k for k in lists.client.discovery.preferred if k.group == GATEWAY_API and k.kind.endswith("Route")]
@@ -111,7 +111,8 @@ def _listed(
     objects = []
     for namespace in namespaces or [""]:
         try:
-            objects += list_in(namespace)
+            with suppress(KindNotServed):
+                objects += list_in(namespace)
         except RequestError as error:
             status = error.status if isinstance(error, ApiError) else 0
             if status not in {403, 404} and not kind.endswith("Route"):  # routes may need a conversion webhook
@@ -128,7 +129,8 @@ def _map_of(
     workloads, services = _workloads(objects), Services(obj for obj in objects if obj["kind"] == "Service")
     backends = _backends(workloads, objects)
     specs = {name: pods[0].get("spec") or {} for name, pods in workloads.items()}
-    data = config_maps({(parts_of(name)[1], used) for name, spec in specs.items() for used in config_map_names(spec)})
+    names = {(parts_of(name)[1], used) for name, spec in specs.items() for used in config_map_names(spec)}
+    data = config_maps(names) if names else {}
     edges = [edge for obj in objects for edge in _route_edges(obj, services)]
     # A workload that a route leads to is often told its own public name.
     own_hosts = {(edge.detail, workload) for edge in edges for workload in backends.get(edge.target, ())}

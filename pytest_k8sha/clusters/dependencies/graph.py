@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any, get_args
 
 from pytest_k8sha.clusters.dependencies.edges import Edge, Need, Source
@@ -91,6 +91,11 @@ class DependencyMap:
     @cached_property
     def _services(self) -> dict[str, list[str]]:
         return grouped((workload, service) for service, workloads in self.backends.items() for workload in workloads)
+
+    @cached_property
+    def dependents_of(self) -> Callable[[str], tuple[str, ...]]:
+        """`dependents` with a cache: a report asks several times for each workload."""
+        return cache(lambda node: tuple(self.dependents(node)))
 
     def dependents(self, node: str, also_down: Collection[str] = ()) -> list[str]:
         """Returns the workloads and routes that depend on a workload or Service, the nearest first. A route is named

@@ -25,7 +25,7 @@ _NOT_SETTINGS = re.compile(r"\.(md|html?|css|svg|crt|pem|key)$|licen[cs]e|readme
 
 def config_map_names(pod: Object) -> Iterator[str]:
     """Yields the ConfigMaps that a pod spec refers to."""
-    references = [source for volume in pod.get("volumes") or () for source in _sources(volume)]
+    references: list[Any] = [source for volume in pod.get("volumes") or () for source in _sources(volume)]
     for container in _containers(pod):
         references += [source.get("configMapRef") for source in container.get("envFrom") or ()]
         references += [(entry.get("valueFrom") or {}).get("configMapKeyRef") for entry in container.get("env") or ()]

@@ -91,7 +91,7 @@ def problems(model: ReportModel) -> list[Problem]:
             if rehearsal := problem.fix and model.patches.get((root.members[0].result.run, problem.id)):
                 problem = _rehearsed(problem, rehearsal)
             if cluster in model.dependencies and problem.consequence not in {Consequence.EXPOSED, Consequence.HYGIENE}:
-                problem = replace(problem, dependents=tuple(model.dependencies[cluster].dependents(name)))
+                problem = replace(problem, dependents=model.dependencies[cluster].dependents_of(name))
             is_selected = PLATFORM in model.selection.teams or problem.namespace in model.selection.namespaces
             team = owners.get(cluster, Owners()).teams.get(problem.namespace)
             is_add_on = problem.team == PLATFORM == team and not is_selected

@@ -121,6 +121,28 @@ def test_a_login_without_config_maps_gets_the_other_edges_and_the_gap(source: So
     assert dependencies.gap_text == "ConfigMaps could not be read (no permission to list them)"
 
 
+def test_the_impact_analysis_is_compared_with_the_cluster(source: Source) -> None:
+    common = {"criticality": "high", "rpo": "1h"}
+    services = [
+        {"name": "shop", "rto": "15m", "workloads": ["shop/web", "payments/api"], "dependencies": ["bank"]},
+        {"name": "postgresql", "rto": "4h"},
+    ]
+    bank = {"name": "bank", "workloads": ["bank.invalid"]}
+    (source.home.work / "bia.yaml").write_text(
+        json.dumps({"services": [s | common for s in services], "critical_resources": [bank]})
+    )
+    (source.home.work / "plan.yaml").write_text("bia: bia.yaml")
+    output = source.run(
+        "run", "restore", "--check=RST-BIA-001", PROD, "--out=bia", "--", "--k8sha-restore=plan.yaml", code=1
+    ).stdout
+    print(output)  # noqa: T201
+    [result] = reports.load([source.home.work / "bia" / "record.jsonl"]).results
+    assert [(f.subject, f.code) for f in result.findings if f.code] == [
+        ("shop -> postgresql", "dependency-omitted"),
+        ("shop -> postgresql", "dependency-misses-objective:RTO"),
+    ]
+
+
 TEST = """
 from dataclasses import replace
 from pytest_k8sha.plugin import dependencies, session

@@ -12,7 +12,6 @@ from pytest_k8sha.rules.tenancy.fixes import pod_specs
 from pytest_k8sha.rules.tenancy.network import evaluate, policy
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.rules.workloads import ingresses
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -57,7 +56,8 @@ def is_served_by_pods(cluster: Cluster, route: Object, excluded: Collection[str]
 
     if route["kind"] != "Ingress":
         return False
-    ingress_class = ingresses.class_of(route, ingresses.classes(cluster)) or {}
+    classes = cluster.snapshot.current("networking.k8s.io/v1", "IngressClass")
+    ingress_class = next((obj for obj in classes if name_of(obj) == route["spec"].get("ingressClassName")), {})
     identity = marks({"status": route.get("status")}) or marks(ingress_class)
     services = (s for s in cluster.snapshot.current("v1", "Service") if identity & marks(s))
     entries = (s for s in services if s["spec"].get("type") in {"LoadBalancer", "NodePort"})

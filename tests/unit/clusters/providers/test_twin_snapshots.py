@@ -6,6 +6,8 @@ from dataclasses import replace
 
 import pytest
 
+from pytest_k8sha.clusters.dependencies.edges import Edge
+from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.clusters.providers.context import ContextProvider
 from pytest_k8sha.clusters.providers.local.components import KUBERNETES
 from pytest_k8sha.clusters.providers.registry import Registry
@@ -132,3 +134,10 @@ def test_the_order_of_keys_in_a_file_does_not_matter(file):
     assert snapshot_file.load(file) == snapshot
     file.write_text(file.read_text().replace('"pods":2,"nodes":1', '"nodes":1,"pods":2'))
     assert snapshot_file.load(file) == snapshot
+
+
+def test_a_snapshot_keeps_its_edges_and_one_without_them_still_opens(file):
+    assert snapshot_file.load(file).dependencies is None
+    dependencies = DependencyMap((Edge("Deployment a/b", "db.example.com", 5432, "environment", "DB_URL"),))
+    snapshot_file.save(replace(SNAPSHOT, dependencies=dependencies), file)
+    assert snapshot_file.load(file).dependencies == dependencies
