@@ -96,14 +96,13 @@ class Abort:
                 )
 
     def of(self, probe: Probe) -> Callable[[], Observation]:
-        """Returns the abort predicate on a running probe, for `pytest_k8sha.faults.chaos.experiment.Experiment`. Raises
-        as `fit` does."""
+        """Returns the abort predicate on a running probe, for an `Experiment`. Raises as `fit` does."""
         self.fit(probe.rate)
 
         def look() -> Observation:
             samples = probe.samples()
             silent = _check_stalled(probe, samples)
-            return silent or any_of([clause.look(samples) for clause in self.clauses])
+            return any_of([clause.look(samples) for clause in self.clauses]) if silent is None else silent
 
         return look
 

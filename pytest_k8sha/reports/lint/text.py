@@ -52,7 +52,7 @@ def lines(result: Result) -> Iterator[str]:
 
 
 def _is_likely_fault(finding: LintFinding, item: TodoItem) -> bool:
-    """Whether it is more than advice, and no other chart or repository may explain it (see `lint.selectors`)."""
+    """Whether it is more than advice, and no other chart or repository may explain it (see `lint.linter`)."""
     if finding.outcome is None:
         is_advice = finding.code.partition(":")[0] in finding.rule.not_broken and not finding.new
         return finding.own_severity == "error" or (finding.own_severity == "warning" and not is_advice)

@@ -1,17 +1,12 @@
 """The ranges from which Calico assigns addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import AddressRange, RangeSource, name_of, value_at
+from pytest_k8sha.rules.address_ranges import Reader
 from pytest_k8sha.systems.calico.manifest_rules import CONFIG_MAP
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.address_ranges import Reader
 
 
 def _assigns_pod_addresses(read: Reader) -> bool:
@@ -22,9 +17,8 @@ def _assigns_pod_addresses(read: Reader) -> bool:
 
 
 def _ranges(read: Reader) -> Iterator[AddressRange]:
-    pools = [
-        (p.get("spec") or {}, f"IPPool {name_of(p)}") for p in read(GROUPS[0], "IPPool") or read(GROUPS[1], "IPPool")
-    ]
+    objects = read(GROUPS[0], "IPPool") or read(GROUPS[1], "IPPool")
+    pools = [(pool.get("spec") or {}, f"IPPool {name_of(pool)}") for pool in objects]
     for installation in () if pools else read(OPERATOR_GROUP, "Installation"):
         specs = value_at(installation, "spec.calicoNetwork.ipPools") or ()
         pools += [(spec, f"Installation {name_of(installation)}") for spec in specs]

@@ -2,21 +2,45 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from functools import cached_property
+from typing import Any
 
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of
-from pytest_k8sha.rules.workloads import node_affinity, node_roles
+from pytest_k8sha.rules.workloads import node_affinity, node_roles, taints
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
-from pytest_k8sha.rules.workloads.taints import admits
-from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
-    SAFE_TO_EVICT,
-    STATUS,
-    TO_BE_DELETED,
-    NodeGroup,
-    node_groups,
-)
+
+STATUS = "cluster-autoscaler-status"
+TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
+SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
+
+_SIZES = re.compile(r"cloudProviderTarget[=:] ?(\d+)\W+minSize[=:] ?\d+\W+maxSize[=:] ?(\d+)")
+"""Matches both formats of the status: text up to version 1.29, and YAML since."""
+
+
+@dataclass(frozen=True)
+class NodeGroup:
+    """The status does not say which labels and taints the nodes of a group have."""
+
+    size: int
+    max_size: int
+
+    @property
+    def can_grow(self) -> bool:
+        return self.size < self.max_size
+
+
+def node_groups(config_maps: Iterable[Mapping[str, Any]]) -> list[NodeGroup]:
+    """Returns the node groups from the status ConfigMap; empty if no Cluster Autoscaler reports its status."""
+    return [
+        NodeGroup(int(size), int(max_size))
+        for config_map in config_maps
+        if config_map["metadata"]["name"] == STATUS
+        for size, max_size in _SIZES.findall((config_map.get("data") or {}).get("status") or "")
+    ]
 
 
 class ClusterAutoscaler(NodeAutoscaler):
@@ -43,7 +67,8 @@ class ClusterAutoscaler(NodeAutoscaler):
             return Growth()
         spare = [group.max_size - group.size for group in self.groups if group.size]
         workers = [n for n in self.inventory.nodes if not node_roles.is_control_plane(n)]
-        accepted = [admits(node, pod.get("tolerations") or []) and node_affinity.matches(pod, node) for node in workers]
+        tolerations = pod.get("tolerations") or []
+        accepted = [taints.admits(node, tolerations) and node_affinity.matches(pod, node) for node in workers]
         # It is not known which group a node belongs to, so this must hold for every assignment.
         all_managed = sum(group.size for group in self.groups) >= len(workers)
         may_add = key == HOST and any(accepted) and spare
@@ -51,10 +76,8 @@ class ClusterAutoscaler(NodeAutoscaler):
             return Growth(needed, "Cluster Autoscaler can add a node")
         if sum(group.max_size - group.size for group in groups) < needed:
             return Growth(reason="the node groups of Cluster Autoscaler are too close to their maxSize")
-        return Growth(
-            reason="Cluster Autoscaler has a node group below its maxSize, whose labels and taints are unknown",
-            possibly=True,
-        )
+        reason = "Cluster Autoscaler has a node group below its maxSize, whose labels and taints are unknown"
+        return Growth(reason=reason, possibly=True)
 
     def pod_blockers(self, owner: object, pods: list[Object], /) -> Iterator[Finding]:
         if any(annotations_of(pod).get(SAFE_TO_EVICT) == "false" for pod in pods):

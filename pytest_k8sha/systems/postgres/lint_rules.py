@@ -1,22 +1,16 @@
 """What ``k8sha lint`` knows of PostgreSQL's official image and programs, and its rules for streaming replicas."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from posixpath import join, normpath, relpath
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Image, LintRules, lint_rule
+from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_rule
 from pytest_k8sha.rules.lint.containers.pods import NEWEST
 from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
 from pytest_k8sha.rules.lint.containers.settings import setting
+from pytest_k8sha.rules.lint.containers.shell import Command
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Container, Finding
-    from pytest_k8sha.rules.lint.containers.shell import Command
 
 PROGRAMS = ("psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_basebackup", "pg_isready")
 HOME = "/var/lib/postgresql"
@@ -63,9 +57,8 @@ def _clone(server: Container, init: Container, command: Command) -> Iterator[Fin
     if len({str({**init.env[name], "name": ""}) for name in names & {*init.env}}) > 1:
         message = f"user {user} logs in with two passwords: {' and '.join(sorted(names))}"
         yield REPLICATION.failed("two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo")
-    if not script.resolve(command.option("-h", "--host")).startswith(f"{pod.name}-0.") or has_unseen_init_scripts(
-        server
-    ):
+    host = script.resolve(command.option("-h", "--host"))
+    if not host.startswith(f"{pod.name}-0.") or has_unseen_init_scripts(server):
         return
     text = f"{pod.text}\n{pod.scope.job_text}"
     is_other_user = re.fullmatch(r"[\w-]+", user) and server.value("POSTGRES_USER", "postgres") not in {user, None}

@@ -1,19 +1,14 @@
 """Checks the spec and the status of each Tenant object, in either schema. Read-only."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
-from pytest_k8sha.extension import Cause, NotEvaluated, Problem, is_being_deleted, resource_check, value_at
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.extension import Cause, NotEvaluated, Object, Problem, is_being_deleted, resource_check, value_at
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema, normalized
 from pytest_k8sha.suites.tenancy import controls
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 _check = partial(resource_check, api_version=API, kind=KIND, controls=controls.NAMESPACE_INTEGRITY)
 
@@ -44,10 +39,7 @@ def check_spec(tenant: Object) -> Iterator[Problem]:
         message = "allowedNamespaces restricts nothing without isolation"
         remedy = "first list every namespace that its pods exchange traffic with, then set isolation: true"
         yield Problem(message, "not-isolated", "spec.networking", remedy=remedy)
-    roles: dict[str, list[str]] = {}
-    for role, users in (spec.get("users") or {}).items():
-        for user in users:
-            roles.setdefault(user["name"], []).append(role)
+    roles = grouped((user["name"], role) for role, users in (spec.get("users") or {}).items() for user in users)
     for name in (name for name in roles if len(set(roles[name])) > 1):
         message = f"{name} has the roles {' and '.join(roles[name])}, and gets the permissions of both"
         yield Problem(message, f"several-roles:{name}", "spec.users", remedy="keep one role for each user")

@@ -1,0 +1,153 @@
+"""What the runs of a search show about each dependency."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.faults.calls.search import HTTP, Run, Search, dependencies
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.dependencies.edges import Need
+    from pytest_k8sha.faults.calls.fault import Dependency
+
+MARGIN = 0.25
+"""Seconds within which a service that passes a cancellation on ends its own call."""
+
+
+@dataclass(frozen=True)
+class Problem:
+    """``kind`` is no-timeout, timeout-order, retries, no-recovery or required."""
+
+    kind: str
+    text: str
+    run: Run
+
+
+@dataclass
+class Findings:
+    """``behind`` returns the workloads that answer the calls to a target. ``required`` is what the test allows to be
+    required, each as ``TARGET`` or ``CALLER -> TARGET``."""
+
+    search: Search
+    behind: Callable[[str], set[str]]
+    max_timeout: float
+    required: Collection[str] | None = None
+
+    @property
+    def runs(self) -> list[Run]:
+        return [run for run in self.search.results.values() if run.had_effect]
+
+    @property
+    def dependencies(self) -> list[Dependency]:
+        runs = (self.search.baseline, *self.search.results.values())
+        return list(dict.fromkeys(dependency for run in runs for dependency in run.counts))
+
+    def runs_of(self, dependency: Dependency) -> list[Run]:
+        return [run for run in self.runs if run.faults[-1].dependency == dependency]
+
+    def smallest_sets(self) -> list[Run]:
+        """Returns a failed run for each smallest set of faults that fails the test, one per set of dependencies."""
+        failed: dict[frozenset[Dependency], Run] = {}
+        for run in self.runs:
+            if run.failed:
+                failed.setdefault(frozenset(dependencies(run.faults)), run)
+        sets = [set(run.faults) for run in self.runs if run.failed]
+        return [run for run in failed.values() if not any(other < set(run.faults) for other in sets)]
+
+    def need(self, dependency: Dependency) -> Need:
+        """Empty if the search has not shown it."""
+        sets = [run.faults for run in self.smallest_sets() if dependency in dependencies(run.faults)]
+        if sets:
+            return "required" if min(map(len, sets)) == 1 else "fallback"
+        skipped = any(dependency in dependencies(faults) for faults in self.search.untried)
+        actions = {run.faults[-1].action for run in self.runs_of(dependency)}
+        return "optional" if actions >= {"refuse", "hang"} and not skipped else ""
+
+    def attempts(self, run: Run) -> list[tuple[Dependency, int]]:
+        """Returns how often each caller tries a failing call, from the faulty dependency up the chain. gRPC opens
+        refused connections on its own schedule, and calls in the background distort a long hang: neither counts."""
+        fault, before = run.faults[-1], self.search.parent(run)
+        if fault.action not in {"refuse", "status"} or (
+            fault.action == "refuse" and "http2" in before.protocols(fault.dependency)
+        ):
+            return []
+        counts = run.counts.copy()
+        # Many clients connect again by themselves when a pooled connection is reset.
+        counts.subtract(call.dependency for call in run.calls if call.outcome == "reset")
+        growth = {other: count / before.counts[other] for other, count in counts.items() if other in before.counts}
+        chain = [fault.dependency] if fault.dependency in growth else []
+        while chain and (outer := [d for d in growth if chain[-1].caller in self.behind(d.target) and d not in chain]):
+            chain.append(max(outer, key=growth.__getitem__))
+        totals = [max(1.0, growth[dependency]) for dependency in chain]
+        return [(d, max(1, int(own / outer))) for d, own, outer in zip(chain, totals, [*totals[1:], 1.0], strict=False)]
+
+    def problems(self) -> list[Problem]:
+        found: dict[tuple[str, Dependency], Problem] = {}
+        for run in self.runs:
+            # A wrong timeout explains why the dependency is required.
+            for kind, text in (*self._retries(run), *(list(self._timeouts(run)) or self._unexpected(run))):
+                found.setdefault((kind, run.faults[-1].dependency), Problem(kind, text, run))
+        for run in self.search.unrecovered:
+            caller, target = run.faults[-1].dependency
+            text = f"{caller} does not recover within {self.search.recover_within:g} s after {target} works again"
+            found["no-recovery", run.faults[-1].dependency] = Problem("no-recovery", text, run)
+        return list(found.values())
+
+    def confirm(self) -> None:
+        """Repeats the runs that chance may explain: problems that calls in the background can imitate, and a failure
+        that other faults on the same call do not cause. Raises `Inconclusive` if the test is unreliable."""
+        if self.search.replay:
+            return
+        problems = self.problems()
+        doubtful = [problem.run for problem in problems if problem.kind in {"retries", "timeout-order", "required"}]
+        survived = {dependencies(run.faults) for run in self.runs if not run.failed}
+        explained = [problem.run.faults for problem in problems]
+        mixed = [run for run in self.smallest_sets() if dependencies(run.faults) in survived]
+        for run in [*doubtful, *2 * [run for run in mixed if run.faults not in explained]]:
+            self.search.confirm(run)
+
+    def _timeouts(self, run: Run) -> Iterator[tuple[str, str]]:
+        fault = run.faults[-1]
+        (caller, target), held = fault.dependency, run.hits(fault)
+        if fault.action != "hang":
+            return
+        callers = [call for call in run.calls if not call.fault and caller in self.behind(call.dependency.target)]
+        pairs = [(o, inner) for o in callers for inner in held if o.start <= inner.start < (o.end or math.inf)]
+        if endless := [call for call in held if call.outcome == "limit"]:
+            # A long poll needs no timeout. Over TCP and TLS, a client can give up without closing its connection, so
+            # only a waiting user shows that it has not.
+            answered = {call.dependency for call in self.search.parent(run).calls if call.outcome == "answered"}
+            is_request = endless[0].protocol in HTTP and fault.dependency in answered
+            waits = any(o.outcome == "cancelled" or o.end >= inner.end for o, inner in pairs if inner in endless)
+            if is_request or waits or run.blocked or run.timed_out:
+                yield "no-timeout", f"{caller} has no timeout for {target}: it still waits after {self.max_timeout:g} s"
+        elif pairs and pairs[0][0].outcome == "cancelled" and run.timeout:
+            outer, inner = pairs[0]
+            end = inner.end
+            for attempt in held:
+                end = attempt.end if abs(attempt.start - end) < MARGIN else end
+            if end > outer.end + MARGIN:
+                text = (
+                    f"{outer.dependency.caller} gives up on {outer.dependency.target} after {outer.waited:.1f} s, but "
+                )
+                text += f"{caller} waits {inner.waited:.1f} s for {target}"
+                yield "timeout-order", text + ("" if inner.end > outer.end + MARGIN else ", and then tries again")
+
+    def _retries(self, run: Run) -> Iterator[tuple[str, str]]:
+        chain = self.attempts(run)
+        retrying = [(dependency, count) for dependency, count in reversed(chain) if count > 1]
+        if len(retrying) > 1 and chain[0][1] > 1:
+            dependency = chain[0][0]
+            total = run.counts[dependency] // self.search.parent(run).counts[dependency]
+            factors = ", ".join(f"{d.caller} tries {d.target} {count} times" for d, count in retrying)
+            yield "retries", f"retries multiply, so that one call to {dependency.target} becomes {total}: {factors}"
+
+    def _unexpected(self, run: Run) -> Iterator[tuple[str, str]]:
+        caller, target = run.faults[0].dependency
+        names = {name for to in (target, target.rpartition(":")[0]) for name in (to, f"{caller}->{to}")}
+        listed = {"".join(entry.split()) for entry in self.required or ()}
+        if self.required is not None and run.failed and len(run.faults) == 1 and not names & listed:
+            yield "required", f"{caller} requires {target}, which the test does not list as required"
