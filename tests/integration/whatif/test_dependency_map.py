@@ -123,7 +123,7 @@ def test_a_login_without_config_maps_gets_the_other_edges_and_the_gap(source: So
 
 def test_the_impact_analysis_is_compared_with_the_cluster(source: Source) -> None:
     common = {"criticality": "high", "rpo": "1h"}
-    services = [
+    services: list[dict[str, Any]] = [
         {"name": "shop", "rto": "15m", "workloads": ["shop/web", "payments/api"], "dependencies": ["bank"]},
         {"name": "postgresql", "rto": "4h"},
     ]
