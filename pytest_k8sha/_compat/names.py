@@ -879,8 +879,8 @@ NAMES = {
     "rules.workloads.containers": {
         "DEFAULT_GRACE": "rules.workloads.container_shutdown:DEFAULT_GRACE",
         "DRAINS": "_compat.system_constants:DRAINS",
-        "GATEKEEPER_DELAY": "systems.gatekeeper.graceful_shutdowns:GATEKEEPER_DELAY",
-        "GATEKEEPER_DELAY_SINCE": "systems.gatekeeper.graceful_shutdowns:GATEKEEPER_DELAY_SINCE",
+        "GATEKEEPER_DELAY": "systems.gatekeeper:GATEKEEPER_DELAY",
+        "GATEKEEPER_DELAY_SINCE": "systems.gatekeeper:GATEKEEPER_DELAY_SINCE",
         "PROBES": "rules.workloads.container_probes:PROBES",
         "TIME_TO_START": "rules.workloads.container_probes:TIME_TO_START",
     },

@@ -7,7 +7,7 @@ import json
 import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.addresses import Address, addresses
@@ -18,7 +18,7 @@ from pytest_k8sha.clusters.dependencies.settings import config_map_names, settin
 from pytest_k8sha.clusters.kube.data_keys import without_masking
 from pytest_k8sha.clusters.kube.label_index import SelectorIndex
 from pytest_k8sha.clusters.kube.objects import annotations_of, is_terminated, labels_of, owner_of, value_at
-from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
@@ -49,8 +49,8 @@ def declared_edges(objects: Sequence[Object]) -> list[Edge]:
 def declared_map(lists: Snapshot, namespaces: Collection[str] = ()) -> DependencyMap:
     """Returns the calls from ``namespaces``, or from all. A kind that may not be listed becomes a gap. Raises
     `RequestError` if the API server fails."""
-    whole = lists.derived(("dependency map", *namespaces), lambda: _read(lists, namespaces))
-    return whole.only(e for e in whole.edges if parts_of(e.caller)[1] in namespaces) if namespaces else whole
+    result = lists.derived(("dependency map", *namespaces), lambda: _read(lists, namespaces))
+    return result.only(e for e in result.edges if parts_of(e.caller)[1] in namespaces) if namespaces else result
 
 
 def with_backends(lists: Snapshot, edges: Collection[Edge]) -> DependencyMap:
@@ -69,12 +69,11 @@ def packed(dependencies: DependencyMap) -> str:
 
 def _of_source(lists: Snapshot) -> DependencyMap | None:
     """Returns None unless the cluster is a twin."""
-    with ApiError.suppress(403, 404):
+    with ApiError.suppress(403, 404), suppress(KindNotServed):
         if text := annotations_of(lists.namespace("kube-system")).get(ANNOTATION):
-            data = None
             with suppress(ValueError, RecursionError, zlib.error):
-                data = json.loads(zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED))
-            return DependencyMap.from_dict(data)
+                text = json.loads(zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED))
+            return DependencyMap.from_dict(text)
     return None
 
 
@@ -85,8 +84,8 @@ def _read(lists: Snapshot, namespaces: Collection[str]) -> DependencyMap:
         def keep_used(page: list[Object]) -> None:
             page[:] = [obj for obj in page if _key(obj) in names]
 
-        resource = without_masking(lists.client).resource("v1", "ConfigMap")
-        used = _listed("ConfigMap", lambda n: resource.list(n, each_page=keep_used), namespaces, gaps) if names else []
+        resource = partial(without_masking(lists.client).resource, "v1", "ConfigMap")
+        used = _listed("ConfigMap", lambda n: resource().list(n, each_page=keep_used), namespaces, gaps)
         return {_key(obj): obj.get("data") or {} for obj in used}
 
     routes = [k for k in lists.client.discovery.preferred if k.group == GATEWAY_API and k.kind.endswith("Route")]
@@ -112,7 +111,8 @@ def _listed(
     objects = []
     for namespace in namespaces or [""]:
         try:
-            objects += list_in(namespace)
+            with suppress(KindNotServed):
+                objects += list_in(namespace)
         except RequestError as error:
             status = error.status if isinstance(error, ApiError) else 0
             if status not in {403, 404} and not kind.endswith("Route"):  # routes may need a conversion webhook
@@ -129,7 +129,8 @@ def _map_of(
     workloads, services = _workloads(objects), Services(obj for obj in objects if obj["kind"] == "Service")
     backends = _backends(workloads, objects)
     specs = {name: pods[0].get("spec") or {} for name, pods in workloads.items()}
-    data = config_maps({(parts_of(name)[1], used) for name, spec in specs.items() for used in config_map_names(spec)})
+    names = {(parts_of(name)[1], used) for name, spec in specs.items() for used in config_map_names(spec)}
+    data = config_maps(names) if names else {}
     edges = [edge for obj in objects for edge in _route_edges(obj, services)]
     # A workload that a route leads to is often told its own public name.
     own_hosts = {(edge.detail, workload) for edge in edges for workload in backends.get(edge.target, ())}
@@ -154,17 +155,14 @@ def _workloads(objects: Sequence[Object]) -> dict[str, list[Object]]:
     workload too."""
     owners = {str(ObjectRef.of(obj)): owner_of(obj) for obj in objects if obj["kind"] in {"ReplicaSet", "Job"}}
 
-    def top(name: str, owner: Mapping[str, str] | None) -> str:
-        if not owner or owner["kind"] == "Node":
-            return name
-        name = f"{owner['kind']} {parts_of(name)[1]}/{owner['name']}"
-        return top(name, owners.get(name)) if owner["kind"] in {"ReplicaSet", "Job"} and name not in looped else name
+    def above(name: str, owner: Mapping[str, str] | None) -> str:
+        return f"{owner['kind']} {parts_of(name)[1]}/{owner['name']}" if owner and owner["kind"] != "Node" else name
 
-    looped = {name for name, owner in owners.items() if owner.get("kind") in {"ReplicaSet", "Job"}}
     templates, pods = [], []
     for obj in objects:
         if obj["kind"] == "Pod" and not is_terminated(obj):
-            pods.append((top(str(ObjectRef.of(obj)), owner_of(obj)), obj))
+            name = above(str(ObjectRef.of(obj)), owner_of(obj))
+            pods.append((above(name, owners.get(name)), obj))
         elif obj["kind"] in _TEMPLATES and (template := value_at(obj, _TEMPLATES[obj["kind"]])):
             is_over = obj["kind"] == "Job" and (owner_of(obj) or value_at(obj, "status.completionTime"))
             templates += [] if is_over else [(str(ObjectRef.of(obj)), template)]
@@ -191,14 +189,12 @@ def _route_edges(route: Object, services: Services) -> Iterator[Edge]:
             references += [(host, service)] if (service := value_at(backend, "service")) else []
     elif route.get("apiVersion", "").startswith(GATEWAY_API):
         backends = [backend for rule in spec.get("rules") or () for backend in rule.get("backendRefs") or ()]
-        used = [
-            backend for backend in backends if backend.get("kind", "Service") == "Service" and backend.get("weight", 1)
-        ]
+        used = [ref for ref in backends if ref.get("kind", "Service") == "Service" and ref.get("weight", 1)]
         references += [(host, backend) for host in spec.get("hostnames") or [""] for backend in used]
     for host, reference in references:
         key, port = (reference.get("namespace") or _key(route)[0], reference.get("name")), reference.get("port") or 0
         if isinstance(port, dict):
-            named = {p.get("name"): p["port"] for p in services.specs.get(key, {}).get("ports") or ()}
-            port = port.get("number") or named.get(port.get("name"), 0)
+            numbers = {p.get("name"): p["port"] for p in services.specs.get(key, {}).get("ports") or ()}
+            port = port.get("number") or numbers.get(port.get("name"), 0)
         if target := services.resolve(Address(f"{key[1]}.{key[0]}.svc", port, True, False), ""):  # noqa: FBT003
             yield Edge(str(ObjectRef.of(route)), *target, "route", host)

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any, get_args
 
 from pytest_k8sha.clusters.dependencies.edges import Edge, Need, Source
 from pytest_k8sha.core.grouping import grouped
 
+ALLOW_POLICY = "allow-calls-to-"
+"""How the names of the NetworkPolicies begin with which a patch admits the known calls of other tenants."""
 MAX_DEPENDENTS = 100
 """`DependencyMap.dependents` stops here, so that asking for every workload takes linear time."""
 
@@ -72,7 +74,7 @@ class DependencyMap:
     @property
     def gap_text(self) -> str:
         """Says what the map lacks. Empty if everything could be read."""
-        by_reason = grouped((reason, what) for what, reason in self.gaps.items())
+        by_reason = grouped((reason, kind) for kind, reason in self.gaps.items())
         return "; ".join(f"{', '.join(names)} could not be read ({reason})" for reason, names in by_reason.items())
 
     @cached_property
@@ -89,6 +91,11 @@ class DependencyMap:
     @cached_property
     def _services(self) -> dict[str, list[str]]:
         return grouped((workload, service) for service, workloads in self.backends.items() for workload in workloads)
+
+    @cached_property
+    def dependents_of(self) -> Callable[[str], tuple[str, ...]]:
+        """`dependents` with a cache: a report asks several times for each workload."""
+        return cache(lambda node: tuple(self.dependents(node)))
 
     def dependents(self, node: str, also_down: Collection[str] = ()) -> list[str]:
         """Returns the workloads and routes that depend on a workload or Service, the nearest first. A route is named

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
@@ -14,7 +15,7 @@ from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict, nonce
-from pytest_k8sha.core.wait import eventually, parallel_map
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.databases import dump_source
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS, DumpFiles, Latest
@@ -84,8 +85,9 @@ def restore(
     if not dump_plans:
         problem = "the restore plan names no application with the claim that its dumps are written to"
         raise NotEvaluated(problem, remedy="name both in `applications` of the restore plan")
-    for plan_judge in parallel_map(partial(_test_dump, cluster, declared, judge), dump_plans, workers=MAX_PARALLEL):
-        judge.findings += plan_judge.findings
+    with ThreadPoolExecutor(MAX_PARALLEL) as pool:  # one result at a time, so that an error keeps earlier findings
+        for plan_judge in pool.map(partial(_test_dump, cluster, declared, judge), dump_plans):
+            judge.findings += plan_judge.findings
 
 
 def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
