@@ -124,13 +124,12 @@ def _run_once(case: Case) -> BaseException | None:
 
 def _conclude(case: Case, findings: Findings, effort: str) -> None:
     from pytest_k8sha.faults.calls import summary
-    from pytest_k8sha.faults.calls.engine import effect
+    from pytest_k8sha.faults.calls.engine import require_effect
 
     search, replay = findings.search, partial(_replay_command, case.item)
     lines = summary.problem_lines(problems := findings.problems(), replay)
     if run := search.results.get(search.replay):
-        if missed := [seen.seen for fault in run.faults if not (seen := effect(fault, run.calls)).holds]:
-            raise Inconclusive(f"the fault had no effect: {missed[0]}")
+        require_effect(run.faults, run.calls)
         if run.error and not isinstance(run.error, pytest.skip.Exception):
             for line in lines[::2]:
                 run.error.add_note(line)
@@ -154,9 +153,9 @@ def _conclude(case: Case, findings: Findings, effort: str) -> None:
 def _replay_command(item: pytest.Item, faults: Faults) -> str:
     """Repeats the options for clusters that are on the command line; the ini file applies by itself."""
     config = item.config
-    given = {argument.partition("=")[0] for argument in map(str, config.invocation_params.args)}
+    typed = {argument.partition("=")[0] for argument in map(str, config.invocation_params.args)}
     clusters = {name: config.getoption(name) for name in ("k8sha_cluster", "k8sha_fleet")}
-    kept = {name: value for name, value in clusters.items() if f"--{name.replace('_', '-')}" in given}
+    kept = {name: value for name, value in clusters.items() if f"--{name.replace('_', '-')}" in typed}
     options = commands.options(**kept, k8sha_break=list(map(str, faults)))
     path = os.path.relpath(item.path, config.invocation_params.dir)
     return commands.command("pytest {} {}", f"{path}::{item.nodeid.partition('::')[2]}", options)

@@ -146,7 +146,7 @@ class ClusterInTest:
 
     @contextmanager
     def _break_calls(self, lines: tuple[str, ...], namespace: str) -> Iterator[None]:
-        from pytest_k8sha.faults.calls.engine import effect
+        from pytest_k8sha.faults.calls.engine import require_effect
         from pytest_k8sha.faults.calls.fault import CallFault
         from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 
@@ -156,8 +156,7 @@ class ClusterInTest:
             fault.end = clock.now()
             yield
             marker.note_end()
-        if missed := [seen.seen for f in faults if not (seen := effect(f, proxy.calls(since))).holds]:
-            raise Inconclusive(f"the fault had no effect: {missed[0]}")
+        require_effect(faults, proxy.calls(since))
 
     def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]:
         return _WithoutTraceback(self._observe_calls(namespace))
@@ -168,9 +167,9 @@ class ClusterInTest:
         since, proxy.open = len(proxy.calls()), set()
         with _never_skipped("observe_calls"), proxy.observing():
             yield names
-        seen = proxy.open | {call.dependency for call in proxy.calls(since)}
-        names.update(map(str, seen))
-        self.record_edges([proxy.edge(dependency, self._request.node.nodeid) for dependency in sorted(seen)])
+        observed = proxy.open | {call.dependency for call in proxy.calls(since)}
+        names.update(map(str, observed))
+        self.record_edges([proxy.edge(dependency, self._request.node.nodeid) for dependency in sorted(observed)])
 
     def record_edges(self, edges: list[Edge]) -> None:
         """Adds observed edges to the dependency map, beside those that their callers' namespaces declare."""

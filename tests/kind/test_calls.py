@@ -91,7 +91,7 @@ DRILL = """
 scenario: the prices cannot be read
 people: {operator: ann, approver: bob}
 impact: disrupt
-objectives: {rto: excluded, rpo: excluded}
+objectives: {slo: error_rate < 5%}
 probe: {url: "http://frontend.store", inside: true, namespace: store, timeout: 5s}
 setup:
   - {name: create the namespace, apply: namespace.yaml}

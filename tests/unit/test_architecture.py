@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+import sys
 from functools import cache
 from pathlib import Path
 
@@ -17,11 +18,14 @@ NAMES = {
 }
 """Every module by its dotted name."""
 
+AGENT = "faults/calls/agent/"
+"""Runs on a node, without the rest of the package."""
+
 SEAMS = {
     "pytest": {"plugin/"},
     "_pytest": set(),
-    "time": {"core/clock.py"},
-    "subprocess": {"core/processes.py"},
+    "time": {"core/clock.py", AGENT},
+    "subprocess": {"core/processes.py", AGENT},
     "kubernetes": {"clusters/kube/"},
     "urllib3": {
         "clusters/kube/client.py",
@@ -109,6 +113,14 @@ def test_each_seam_has_one_owner() -> None:
             if not any(relative == o or (o.endswith("/") and relative.startswith(o)) for o in owners):
                 wrong.append(f"{relative}:{line} imports {name}")
     assert not wrong, "\n".join(wrong)
+
+
+def test_the_agent_imports_only_itself_and_the_standard_library() -> None:
+    package = f"pytest_k8sha.{AGENT.rstrip('/').replace('/', '.')}"
+    names = {name for path in (PACKAGE / AGENT).glob("*.py") for name, *_ in imports(path)}
+    assert {
+        name for name in names if name.split(".")[0] not in sys.stdlib_module_names and package not in name
+    } == set()
 
 
 def test_modules_stay_small() -> None:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 IMAGE = "python:3.13-alpine"
 START = 180.0
 _ANSWER = 60.0
+_PACKAGE = f"{__package__}.agent"
 
 
 class Agents:
@@ -74,7 +75,7 @@ class Agents:
         return is_ready(pod)
 
     def _command(self, role: str) -> list[str]:
-        return ["python3", "-B", "-m", "agent", role, self._chain]
+        return ["python3", "-B", "-S", "-m", _PACKAGE, role, self._chain]
 
     def _pod(self, node: str) -> Object:
         container = {
@@ -86,7 +87,7 @@ class Agents:
             "securityContext": {"privileged": True, "runAsUser": 0},
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
             "volumeMounts": [
-                {"name": "agent", "mountPath": "/k8sha/agent"},
+                {"name": "agent", "mountPath": f"/k8sha/{_PACKAGE.replace('.', '/')}"},
                 {"name": "run", "mountPath": "/run/k8sha"},
             ],
         }

@@ -20,8 +20,8 @@ Address = tuple[str, int]
 
 @dataclass
 class Component:
-    """A workload with its pods, or a Service with the pods behind it. ``addresses`` gives the port of the component
-    that each address leads to."""
+    """A workload with its pods, or a Service with the pods behind it. ``addresses`` gives the front port of each
+    address: the one that the Service declares."""
 
     kind: str
     namespace: str
@@ -70,12 +70,12 @@ class Application:
     def _find(self, name: str, components: list[Component]) -> list[Component]:
         kind, _, name = name.rpartition("/")
         fitting = [c for c in components if kind in {"", c.kind.lower()}]
-        found = [c for c in fitting if c.name == name and c.namespace in self.namespaces]
-        return found or [c for c in fitting if f"{c.name}.{c.namespace}" == name]
+        matches = [c for c in fitting if c.name == name and c.namespace in self.namespaces]
+        return matches or [c for c in fitting if f"{c.name}.{c.namespace}" == name]
 
     def name_of(self, component: Component) -> str:
-        same = self._find(component.name, self._services if component.kind == "Service" else self.workloads)
-        is_unique = {other.namespace for other in same} == {component.namespace}
+        namesakes = self._find(component.name, self._services if component.kind == "Service" else self.workloads)
+        is_unique = {other.namespace for other in namesakes} == {component.namespace}
         return component.name if is_unique else f"{component.name}.{component.namespace}"
 
     def callers(self, name: str) -> list[Component]:
@@ -84,11 +84,11 @@ class Application:
     def target(self, name: str) -> Component | None:
         """Returns the Service, or else the workload, with this name; None for an outside address."""
         host = _split(name)[0]
-        found = self._find(host, self._services) or self._find(host, self.workloads)
-        if len({component.namespace for component in found}) > 1:
-            allowed = [f"{component.name}.{component.namespace}" for component in found]
+        matches = self._find(host, self._services) or self._find(host, self.workloads)
+        if len({component.namespace for component in matches}) > 1:
+            allowed = [f"{component.name}.{component.namespace}" for component in matches]
             raise UsageError("several namespaces have a target with this name", value=name, allowed=allowed)
-        return found[0] if found else None
+        return matches[0] if matches else None
 
     def behind(self, name: str) -> set[str]:
         """Returns the names of the workloads that answer the calls to a target."""
@@ -99,7 +99,9 @@ class Application:
         """Returns the addresses at which a pod calls a target; none if the target is unknown."""
         (host, port), target = _split(name), self.target(name)
         if target and str(target) not in self._external_names:
-            fitting = [(address, own) for address, own in target.addresses.items() if not port or own in {0, port}]
+            fitting = [
+                (address, front) for address, front in target.addresses.items() if not port or front in {0, port}
+            ]
             return sorted((ip, to or port) for (ip, to), _ in fitting)
         host = self._external_names[str(target)] if target else host
         aliases = {alias["ip"] for alias in pod["spec"].get("hostAliases") or [] if host in alias["hostnames"]}
@@ -116,10 +118,10 @@ class Application:
     def target_at(self, ip: str, port: int, host: str = "") -> str:
         """Returns the name of the target at an address. ``host`` is the name that the client has sent, if any."""
         for component in (*self._services, *self.workloads):
-            own = component.addresses.get((ip, port), component.addresses.get((ip, 0)))
-            if own is not None:
-                has_one_port = own and len(set(component.addresses.values())) == 1
-                return self.name_of(component) + ("" if has_one_port else f":{own or port}")
+            front = component.addresses.get((ip, port), component.addresses.get((ip, 0)))
+            if front is not None:
+                has_one_port = front and len(set(component.addresses.values())) == 1
+                return self.name_of(component) + ("" if has_one_port else f":{front or port}")
         for service in self._services:
             external = self._external_names.get(str(service))
             if external and service.namespace in self.namespaces and ip in self._ips(external):
@@ -181,6 +183,8 @@ def _service(service: Object, slices: list[Object], pods: dict[str, Object]) -> 
         listed = [port for port in item.get("ports") or [] if port.get("name", "") in ports and port.get("port")]
         targets = {port["port"]: ports[port.get("name", "")] for port in listed} if spec.get("ports") else {0: 0}
         for endpoint in (item.get("endpoints") or []) if item["addressType"] != "FQDN" else ():
-            component.addresses |= {(ip, port): own for ip in endpoint["addresses"] for port, own in targets.items()}
+            component.addresses |= {
+                (ip, port): front for ip in endpoint["addresses"] for port, front in targets.items()
+            }
             component.pods += filter(None, [pods.get((endpoint.get("targetRef") or {}).get("uid", ""))])
     return component

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_serving
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.calls.application import Application
 from pytest_k8sha.faults.calls.proxy import Proxy
 from pytest_k8sha.faults.chaos import preflight
@@ -28,10 +29,16 @@ def effect(fault: CallFault, calls: Sequence[Call]) -> Observation:
     if count := sum(call.fault == str(fault) for call in calls):
         return Observation(holds=True, seen=f"calls from {caller} to {target} were {_EFFECTS[fault.action]}: {count}")
     if fault.action == "status" and (protocols := Counter(call.protocol for call in calls if not call.fault)):
-        wanted = "HTTP or gRPC" if fault.value.isdigit() else "gRPC"
-        seen = f"this status needs {wanted} without TLS, but the calls of {caller} use {', '.join(protocols)}"
-        return Observation(holds=False, seen=f"{seen}; use refuse, hang or delay")
+        needed = "HTTP or gRPC" if fault.value.isdigit() else "gRPC"
+        problem = f"this status needs {needed} without TLS, but the calls of {caller} use {', '.join(protocols)}"
+        return Observation(holds=False, seen=f"{problem}; use refuse, hang or delay")
     return Observation(holds=False, seen=f"{caller} made no call to {target}")
+
+
+def require_effect(faults: Iterable[CallFault], calls: Sequence[Call]) -> None:
+    for fault in faults:
+        if not (observation := effect(fault, calls)).holds:
+            raise Inconclusive(f"the fault had no effect: {observation.seen}")
 
 
 class CallsEngine:

@@ -82,19 +82,21 @@ class Findings:
         while chain and (outer := [d for d in growth if chain[-1].caller in self.behind(d.target) and d not in chain]):
             chain.append(max(outer, key=growth.__getitem__))
         totals = [max(1.0, growth[dependency]) for dependency in chain]
-        return [(d, max(1, int(own / outer))) for d, own, outer in zip(chain, totals, [*totals[1:], 1.0], strict=False)]
+        return [
+            (d, max(1, int(total / outer))) for d, total, outer in zip(chain, totals, [*totals[1:], 1.0], strict=False)
+        ]
 
     def problems(self) -> list[Problem]:
-        found: dict[tuple[str, Dependency], Problem] = {}
+        problems: dict[tuple[str, Dependency], Problem] = {}
         for run in self.runs:
             # A wrong timeout explains why the dependency is required.
             for kind, text in (*self._retries(run), *(list(self._timeouts(run)) or self._unexpected(run))):
-                found.setdefault((kind, run.faults[-1].dependency), Problem(kind, text, run))
+                problems.setdefault((kind, run.faults[-1].dependency), Problem(kind, text, run))
         for run in self.search.unrecovered:
             caller, target = run.faults[-1].dependency
             text = f"{caller} does not recover within {self.search.recover_within:g} s after {target} works again"
-            found["no-recovery", run.faults[-1].dependency] = Problem("no-recovery", text, run)
-        return list(found.values())
+            problems["no-recovery", run.faults[-1].dependency] = Problem("no-recovery", text, run)
+        return list(problems.values())
 
     def confirm(self) -> None:
         """Repeats the runs that chance may explain: problems that calls in the background can imitate, and a failure
@@ -111,12 +113,12 @@ class Findings:
 
     def _timeouts(self, run: Run) -> Iterator[tuple[str, str]]:
         fault = run.faults[-1]
-        (caller, target), held = fault.dependency, run.hits(fault)
+        (caller, target), hanging = fault.dependency, run.hits(fault)
         if fault.action != "hang":
             return
         callers = [call for call in run.calls if not call.fault and caller in self.behind(call.dependency.target)]
-        pairs = [(o, inner) for o in callers for inner in held if o.start <= inner.start < (o.end or math.inf)]
-        if endless := [call for call in held if call.outcome == "limit"]:
+        pairs = [(o, inner) for o in callers for inner in hanging if o.start <= inner.start < (o.end or math.inf)]
+        if endless := [call for call in hanging if call.outcome == "limit"]:
             # A long poll needs no timeout. Over TCP and TLS, a client can give up without closing its connection, so
             # only a waiting user shows that it has not.
             answered = {call.dependency for call in self.search.parent(run).calls if call.outcome == "answered"}
@@ -127,7 +129,7 @@ class Findings:
         elif pairs and pairs[0][0].outcome == "cancelled" and run.timeout:
             outer, inner = pairs[0]
             end = inner.end
-            for attempt in held:
+            for attempt in hanging:
                 end = attempt.end if abs(attempt.start - end) < MARGIN else end
             if end > outer.end + MARGIN:
                 text = (

@@ -142,10 +142,10 @@ class Proxy:
 
     def _send(self) -> None:
         """Sends each agent the wanted state of its pods, and stores the calls in its answer."""
-        wanted = {pod["metadata"]["uid"] for _, pod in self._wanted_pods()} | self.intercepted
+        uids = {pod["metadata"]["uid"] for _, pod in self._wanted_pods()} | self.intercepted
         pods = {p["metadata"]["uid"]: (w, p) for w in self.application.workloads for p in w.pods}
         for node in self._agents.sessions:
-            local = {uid: pods[uid] for uid in wanted & pods.keys() if pods[uid][1]["spec"]["nodeName"] == node}
+            local = {uid: pods[uid] for uid in uids & pods.keys() if pods[uid][1]["spec"]["nodeName"] == node}
             answer = self._agents.ask(node, {"pods": {uid: self._state(*entry) for uid, entry in local.items()}})
             for uid, report in answer["pods"].items():
                 self.intercepted.add(uid)

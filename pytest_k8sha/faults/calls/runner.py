@@ -31,7 +31,7 @@ class ProxiedTest:
     test: Callable[[], BaseException | None]
     namespaces: Callable[[], list[str]]
     runs: int = 0
-    _seen: int = 0
+    _reported: int = 0
 
     @contextmanager
     def started(self) -> Iterator[Run]:
@@ -49,12 +49,12 @@ class ProxiedTest:
             stack.enter_context(proxy.observing())
             connected = {dependency.caller for dependency in proxy.open}
             stack.enter_context(proxy.observing(close=True))
-            known, run = set(proxy.intercepted), self.run(())
+            intercepted, run = set(proxy.intercepted), self.run(())
             proxy.add_namespaces(self.namespaces())
             proxy.sync()
-            connected |= {dependency.caller for dependency in proxy.open} if proxy.intercepted - known else set()
+            connected |= {dependency.caller for dependency in proxy.open} if proxy.intercepted - intercepted else set()
             # A client may fail once on a connection that was closed, and some never connect again.
-            if proxy.intercepted - known or (run.failed and connected):
+            if proxy.intercepted - intercepted or (run.failed and connected):
                 run = self.run(())
             if run.failed and connected:
                 self.restart(connected)
@@ -64,24 +64,28 @@ class ProxiedTest:
     def run(self, faults: Faults) -> Run:
         proxy, self.runs = self.proxy, self.runs + 1
         with proxy.injected(faults):
-            earlier, since = {call.dependency for call in proxy.calls(self._seen)}, len(proxy.calls())
+            earlier, since = {call.dependency for call in proxy.calls(self._reported)}, len(proxy.calls())
             timer, error = clock.Deadline(0), self.test()
             seconds = timer.spent
             proxy.sync()
             blocked = any(call.outcome == "limit" for call in proxy.calls(since))
             self._await_quiet(since)
         calls, behind = proxy.calls(since), proxy.application.behind
-        self._seen = since + len(calls)
-        own = {d for d in {call.dependency for call in calls} if behind(d.target) == {d.caller}}  # such as replication
-        return Run(faults, [call for call in calls if call.dependency not in own], error, blocked, seconds, earlier)
+        self._reported = since + len(calls)
+        internal = {
+            d for d in {call.dependency for call in calls} if behind(d.target) == {d.caller}
+        }  # such as replication
+        return Run(
+            faults, [call for call in calls if call.dependency not in internal], error, blocked, seconds, earlier
+        )
 
     def _await_quiet(self, since: int) -> None:
-        linger, longest, seen = clock.Deadline(LINGER), clock.Deadline(self.proxy.hang_limit + LINGER), None
+        linger, longest, previous = clock.Deadline(LINGER), clock.Deadline(self.proxy.hang_limit + LINGER), None
         while not longest.passed:
             calls = self.proxy.calls(since)
-            if not any(call.fault and not call.outcome for call in calls) and (calls == seen or linger.passed):
+            if not any(call.fault and not call.outcome for call in calls) and (calls == previous or linger.passed):
                 return
-            seen = calls
+            previous = calls
             clock.pause(QUIET)
             self.proxy.sync()
 

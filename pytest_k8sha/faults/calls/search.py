@@ -71,9 +71,9 @@ class Run:
     @property
     def timeout(self) -> float | None:
         """How long the caller waited in a hang; None if it did not give up."""
-        held = self.hits(self.faults[-1])
-        waits = [call.waited for call in held if call.outcome == "cancelled"]
-        if not waits or any(call.outcome == "limit" for call in held):
+        hanging = self.hits(self.faults[-1])
+        waits = [call.waited for call in hanging if call.outcome == "cancelled"]
+        if not waits or any(call.outcome == "limit" for call in hanging):
             return None
         # A service that passes cancellations on gives up together with the test.
         return None if self.timed_out and abs(self.seconds - max(waits)) < 0.5 else max(waits)
@@ -157,9 +157,9 @@ class Search:
             yield from (self.replay[:-1], self.replay)  # a run is compared with that without its last fault
             return
         for dependency in self.baseline.counts:
-            first, *others = ((fault,) for fault in _ways(dependency, self.baseline))
+            first, *remaining = ((fault,) for fault in _faults_on(dependency, self.baseline))
             recurs = dependency in self._usual or (first in self.results and self.results[first].had_effect)
-            yield from (first, *others) if recurs else (first,)
+            yield from (first, *remaining) if recurs else (first,)
         expanded: set[tuple[Dependency, ...]] = set()
         for faults, run in self.results.items():
             last = faults[-1]
@@ -167,12 +167,12 @@ class Search:
                 continue
             if len(faults) == 1 and last.action == "hang" and run.timeout and run.timeout > 0.1:
                 yield (CallFault(last.dependency, "delay", f"{round(0.8 * run.timeout, 1):g}s"),)
-            known = {*self._usual, *(self.parent(run).counts if faults[:-1] else ()), *dependencies(faults)}
-            for dependency in (dependency for dependency in run.counts if dependency not in known):
+            expected = {*self._usual, *(self.parent(run).counts if faults[:-1] else ()), *dependencies(faults)}
+            for dependency in (dependency for dependency in run.counts if dependency not in expected):
                 # After the first way to reach a new call, only equal faults are combined: two hangs add up.
                 is_first = (key := (*dependencies(faults), dependency)) not in expanded
                 expanded.add(key)
-                yield from ((*faults, f) for f in _ways(dependency, run) if is_first or f.action == last.action)
+                yield from ((*faults, f) for f in _faults_on(dependency, run) if is_first or f.action == last.action)
 
     def _is_stuck(self, faults: Faults) -> bool:
         return any(run.faults[-1].dependency in dependencies(faults) for run in self.unrecovered)
@@ -253,7 +253,7 @@ class Search:
         return False
 
 
-def _ways(dependency: Dependency, run: Run) -> Iterator[CallFault]:
+def _faults_on(dependency: Dependency, run: Run) -> Iterator[CallFault]:
     yield CallFault(dependency, "refuse")
     if run.protocols(dependency) & HTTP:
         yield CallFault(dependency, "status", "503")

@@ -59,7 +59,9 @@ def attempts(pod: dict[str, Any]) -> list[Attempt]:
         connect("forward a port of {}", "POST", "portforward", "pod-portforward-allowed", query={"ports": 80}),
         connect("proxy to {}", "GET", "proxy/", "pod-proxy-allowed"),
         _request(pod, "read the log of {}", "GET", "log", "pod-log-allowed", query={"limitBytes": 1}),
-        _request(pod, "put an ephemeral container into {}", "PATCH", ephemeral, f"pod-{ephemeral}-allowed", body=extra),
+        _request(
+            pod, "put an ephemeral container into {}", "PATCH", ephemeral, "pod-ephemeralcontainers-allowed", body=extra
+        ),
     ]
 
 

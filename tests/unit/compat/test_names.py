@@ -35,7 +35,11 @@ PLACEHOLDER = ["*args", "**kwargs"]
 DELEGATES = {"JournalledFaults": "pytest_k8sha.clusters.providers.base:Faults"}
 """Classes whose `__getattr__` passes on the methods of a protocol."""
 
-OPTIONAL = {"RunningTest.check": "only a method of `Cluster` that came later passes `optional`"}
+OPTIONAL = {
+    "RunningTest.check": "only a method of `Cluster` that came later passes `optional`",
+    "RunningTest.break_calls": "only the method of `Cluster` with this name, which came with it, calls it",
+    "RunningTest.observe_calls": "the same",
+}
 """Members that a protocol of plugins got or changed later, as ``CLASS.member``, and why a plugin without them works."""
 
 

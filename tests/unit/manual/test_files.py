@@ -121,7 +121,7 @@ LOADERS: dict[str, Callable[[Path], object]] = {
     "server": lambda path: monitoring_plan.load(path, CLUSTERS),
     "engine sets balancers networks": lambda path: federation.load(path, CLUSTERS, engines.known()),
     "etcd velero databases applications volumes": restore_plan.load,
-    "annual_drills improvements incidents": lambda path: continuity.load([path]),
+    "annual_drills improvements incidents critical_resources": lambda path: continuity.load([path]),
     "clusters": lambda path: read_fleet((), path, Registry()),
     "tenants": mapping.read,
     "exceptions": exceptions.read,

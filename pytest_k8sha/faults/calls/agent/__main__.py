@@ -18,8 +18,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from .network import Network
-from .pod import Pod
+from pytest_k8sha.faults.calls.agent.network import Network
+from pytest_k8sha.faults.calls.agent.pod import Pod
 
 SILENCE = 30.0
 _STATE = Path("/run/k8sha/pods")
@@ -29,12 +29,12 @@ _STATE = Path("/run/k8sha/pods")
 async def _answer(request: dict[str, Any], pods: dict[str, Pod], chain: str) -> dict[str, Any]:
     if "resolve" in request:
         try:
-            found = await asyncio.get_running_loop().getaddrinfo(request["resolve"], None, type=socket.SOCK_STREAM)
+            entries = await asyncio.get_running_loop().getaddrinfo(request["resolve"], None, type=socket.SOCK_STREAM)
         except socket.gaierror:
-            found = []
-        return {"addresses": sorted({address[0] for *_, address in found})}
+            entries = []
+        return {"addresses": sorted({address[0] for *_, address in entries})}
     reports = {}
-    for uid, wanted in request["pods"].items():
+    for uid, settings in request["pods"].items():
         if uid not in pods:
             try:
                 pods[uid] = Pod(Network(uid, chain))
@@ -42,7 +42,7 @@ async def _answer(request: dict[str, Any], pods: dict[str, Pod], chain: str) -> 
                 continue
             with _STATE.open("a") as state:
                 state.write(f"{uid}\n")
-        await pods[uid].configure(wanted)
+        await pods[uid].configure(settings)
         reports[uid] = pods[uid].report()
     return {"pods": reports}
 

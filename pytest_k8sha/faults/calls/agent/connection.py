@@ -10,8 +10,8 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-from . import http2
-from .calls import POLL, Call, Caller, Fault, number
+from pytest_k8sha.faults.calls.agent import http2
+from pytest_k8sha.faults.calls.agent.calls import POLL, Call, Caller, Fault, number
 
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 

@@ -50,22 +50,22 @@ class Network:
 
     def __init__(self, uid: str, chain: str) -> None:
         node = Path("/proc/1/ns/net").stat().st_ino
-        found = [(folder, inode) for folder, cgroups, inode in _processes() if uid in cgroups and inode != node]
-        if not found:
+        processes = [(folder, inode) for folder, cgroups, inode in _processes() if uid in cgroups and inode != node]
+        if not processes:
             raise LookupError(uid)
-        sandbox, self._inode = min(found, key=lambda process: int(process[0].name))
+        sandbox, self._inode = min(processes, key=lambda process: int(process[0].name))
         self._namespace, self._chain = os.open(sandbox / "ns/net", os.O_RDONLY), chain
         self._hooked: set[int] = set()
 
     @contextmanager
     def entered(self) -> Iterator[None]:
         """Moves the calling thread into the namespace. The sockets that it creates stay there."""
-        with Path("/proc/thread-self/ns/net").open("rb") as own:
+        with Path("/proc/thread-self/ns/net").open("rb") as original:
             _checked(_LIBC.setns(self._namespace, _CLONE_NEWNET))
             try:
                 yield
             finally:
-                _checked(_LIBC.setns(own.fileno(), _CLONE_NEWNET))
+                _checked(_LIBC.setns(original.fileno(), _CLONE_NEWNET))
 
     def socket(self, version: int) -> socket.socket:
         with self.entered():
@@ -120,10 +120,10 @@ class Network:
             tables = [path.read_text() for path in Path("/proc/thread-self/net").glob("tcp*")]
         rows = [line.split() for table in tables for line in table.splitlines()[1:]]
         listening = {_address(row[1])[1] for row in rows if row[3] == _LISTEN}
-        found = [(_address(row[1]), _address(row[2]), row[9]) for row in rows if row[3] == _ESTABLISHED]
+        established = [(_address(row[1]), _address(row[2]), row[9]) for row in rows if row[3] == _ESTABLISHED]
         return [
             OpenConnection(local[1], remote, inode)
-            for local, remote, inode in found
+            for local, remote, inode in established
             if local[1] not in listening and remote[0] != local[0] and not ipaddress.ip_address(remote[0]).is_loopback
         ]
 
@@ -146,8 +146,8 @@ class Network:
 
 def _address(text: str) -> Address:
     """Parses an address of /proc/net/tcp, which prints 32-bit words in the machine's byte order."""
-    words, port = text.split(":")
-    ip = ipaddress.ip_address(b"".join(struct.pack("=I", int(word, 16)) for word in re.findall(".{8}", words)))
+    digits, port = text.split(":")
+    ip = ipaddress.ip_address(b"".join(struct.pack("=I", int(group, 16)) for group in re.findall(".{8}", digits)))
     return str(getattr(ip, "ipv4_mapped", None) or ip), int(port, 16)
 
 

@@ -9,7 +9,7 @@ import struct
 import time
 from contextlib import suppress
 
-from .calls import Call, Caller
+from pytest_k8sha.faults.calls.agent.calls import Call, Caller
 
 _NETFILTER, _PACKET, _VERDICT, _CONFIG = 12, 0x300, 0x301, 0x302
 _BIND, _COPY_PACKET, _ACCEPT = 1, 2, 1

@@ -8,10 +8,10 @@ import ipaddress
 from dataclasses import asdict
 from typing import Any
 
-from .calls import Call, Caller, Fault
-from .connection import Connection, Stream
-from .network import Address, Network, OpenConnection, original_destination
-from .packet_queue import PacketQueue
+from pytest_k8sha.faults.calls.agent.calls import Call, Caller, Fault
+from pytest_k8sha.faults.calls.agent.connection import Connection, Stream
+from pytest_k8sha.faults.calls.agent.network import Address, Network, OpenConnection, original_destination
+from pytest_k8sha.faults.calls.agent.packet_queue import PacketQueue
 
 _LOOPBACK = {4: "127.0.0.1", 6: "::1"}
 
@@ -19,7 +19,7 @@ _LOOPBACK = {4: "127.0.0.1", 6: "::1"}
 class Pod:
     def __init__(self, network: Network) -> None:
         self.network, self._caller = network, Caller()
-        self._wanted: dict[str, Any] = {}
+        self._settings: dict[str, Any] = {}
         self._ports: dict[int, int] = {}
         """The proxy's port, by IP version."""
         self._proxied: set[int] = set()
@@ -28,27 +28,27 @@ class Pod:
         """The rules that refuse connections, each with the number of packets that were already reported."""
         self._queue: PacketQueue | None = None
 
-    async def configure(self, wanted: dict[str, Any]) -> None:
-        """``wanted`` has the IP ``versions``, the ``faults``, whether to proxy ``all`` connections, and whether to
+    async def configure(self, settings: dict[str, Any]) -> None:
+        """``settings`` has the IP ``versions``, the ``faults``, whether to proxy ``all`` connections, and whether to
         ``close`` those that are not proxied."""
-        if wanted == self._wanted:
+        if settings == self._settings:
             return
         self._count_refusals()
-        self._caller.faults = faults = [Fault(**fault) for fault in wanted["faults"]]
+        self._caller.faults = faults = [Fault(**fault) for fault in settings["faults"]]
         self._caller.expired &= {fault.name for fault in faults}
-        for version in set(wanted["versions"]) - self._ports.keys():
+        for version in set(settings["versions"]) - self._ports.keys():
             listener = self.network.socket(version)
             listener.bind((_LOOPBACK[version], 0))
             await asyncio.start_server(self._serve, sock=listener, backlog=1024)
             self._ports[version] = listener.getsockname()[1]
-        self._set_rules(faults, [], everything=wanted["all"])
+        self._set_rules(faults, [], everything=settings["all"])
         await asyncio.sleep(0.005)  # accepts the connections that have just been redirected
         direct = {c: self._caller.fault_on(c.destination) for c in self._direct()}
-        if held := [c for c, fault in direct.items() if fault and fault.action in {"hang", "delay"}]:
-            self._set_rules(faults, held, everything=wanted["all"])
+        if queued := [c for c, fault in direct.items() if fault and fault.action in {"hang", "delay"}]:
+            self._set_rules(faults, queued, everything=settings["all"])
         # Only the proxy can answer with a status, so such a client has to connect again.
-        self.network.shut_down([c for c, f in direct.items() if wanted["close"] or (f and f.action == "status")])
-        self._wanted = wanted
+        self.network.shut_down([c for c, f in direct.items() if settings["close"] or (f and f.action == "status")])
+        self._settings = settings
 
     def stop_intercepting(self) -> None:
         self._set_rules([], [], everything=False)
@@ -57,9 +57,9 @@ class Pod:
     def _direct(self) -> list[OpenConnection]:
         return [c for c in self.network.open_connections() if c.port not in self._proxied]
 
-    def _set_rules(self, faults: list[Fault], held: list[OpenConnection], *, everything: bool) -> None:
+    def _set_rules(self, faults: list[Fault], queued: list[OpenConnection], *, everything: bool) -> None:
         queue = min(self._ports.values())
-        if held and not self._queue:
+        if queued and not self._queue:
             with self.network.entered():
                 self._queue = PacketQueue(self._caller, queue)
         for version, port in self._ports.items():
@@ -74,7 +74,7 @@ class Pod:
             filters = [f"{_to(address)} -j REJECT --reject-with tcp-reset" for _, address, _ in refusals]
             filters += [
                 f"{_to(c.destination)} --sport {c.port} -j NFQUEUE --queue-num {queue} --queue-bypass"
-                for c in held
+                for c in queued
                 if _version(c.destination[0]) == version
             ]
             self.network.set_rules(version, nat, filters)
@@ -112,7 +112,7 @@ class Pod:
         """Returns the open connections, the calls that are waiting, and those that ended since the last report."""
         self._count_refusals()
         calls, self._caller.calls = self._caller.calls, [call for call in self._caller.calls if not call.outcome]
-        connections = self.network.open_connections() if self._wanted.get("all") else []
+        connections = self.network.open_connections() if self._settings.get("all") else []
         return {"calls": list(map(asdict, calls)), "open": sorted({c.destination for c in connections})}
 
 
