@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
@@ -12,7 +13,7 @@ import pytest
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.calls.fault import CallFault
+from pytest_k8sha.faults.calls.fault import NAME, TARGET, CallFault
 from pytest_k8sha.plugin.item_state import Case, case_of, is_search
 
 if TYPE_CHECKING:
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 SECTION = "fault search"
+_ENTRY = re.compile(rf"(?:{NAME} *-> *)?{TARGET}")
 
 
 @dataclass(frozen=True)
@@ -45,11 +47,14 @@ class SearchSpec:
         if unknown := [*(marker.args if marker else ()), *(arguments.keys() - set(allowed))]:
             raise UsageError("the marker k8sha_search has no such argument", value=unknown[0], allowed=allowed)
         for name, value in arguments.items():
-            if name in {"required", "namespaces"}:
-                if not isinstance(value, (list, tuple, set)) or not all(isinstance(entry, str) for entry in value):
-                    raise UsageError(f"`{name}` of the marker k8sha_search must be a list of names", value=value)
-            elif not isinstance(value, (int, float)) or value <= 0:
-                raise UsageError(f"`{name}` of the marker k8sha_search must be a positive number", value=value)
+            if name not in {"required", "namespaces"}:
+                if type(value) not in {int, float} or value <= 0:
+                    raise UsageError(f"`{name}` of the marker k8sha_search must be a positive number", value=value)
+            elif value is not None and not (
+                isinstance(value, (list, tuple, set)) and all(_ENTRY.fullmatch(str(entry)) for entry in value)
+            ):
+                example = '["db", "api -> cache"]' if name == "required" else '["shop"]'
+                raise UsageError(f"`{name}` of the marker k8sha_search must be a list such as {example}", value=value)
         return cls(**arguments, replay=tuple(map(CallFault.parse, item.config.option.k8sha_break)))
 
 
@@ -81,14 +86,19 @@ class FaultSearch:
 
         cluster, timer = self._session.cluster(case.cluster), clock.Deadline(0)
         test = cast("ClusterInTest", cluster.running_test)
+        for name in spec.namespaces or ():
+            if not cluster.resource("v1", "Namespace").find(name):
+                raise UsageError(
+                    "`namespaces` of the marker k8sha_search names no namespace of the cluster", value=name
+                )
         proxy = test.proxy("k8sha_search", spec.namespaces or ())
         proxy.hang_limit = spec.max_timeout + MARGIN
         runner = ProxiedTest(cluster, proxy, partial(_run_once, case), test.ready_namespaces)
-        search = Search(runner, spec.budget, spec.recover_within, spec.replay)
-        findings = Findings(search, proxy.application.behind, spec.max_timeout, spec.required)
         with runner.started() as first:
             if isinstance(first.error, pytest.skip.Exception):  # under a fault, a skip counts as a failure
                 raise first.error
+            search = Search(runner, spec.budget, spec.recover_within, spec.replay, runner.background)
+            findings = Findings(search, proxy.application.behind, spec.max_timeout, spec.required)
             search.run(first)
             findings.confirm()
         needs = {dependency: "" if spec.replay else findings.need(dependency) for dependency in findings.dependencies}
@@ -125,21 +135,31 @@ def _run_once(case: Case) -> BaseException | None:
 def _conclude(case: Case, findings: Findings, effort: str) -> None:
     from pytest_k8sha.faults.calls import summary
     from pytest_k8sha.faults.calls.engine import require_effect
+    from pytest_k8sha.faults.calls.findings import REMEDIES
 
-    search, replay = findings.search, partial(_replay_command, case.item)
-    lines = summary.problem_lines(problems := findings.problems(), replay)
+    search, replay, problems = findings.search, partial(_replay_command, case.item), findings.problems()
     if run := search.results.get(search.replay):
         require_effect(run.faults, run.calls)
         if run.error and not isinstance(run.error, pytest.skip.Exception):
-            for line in lines[::2]:
-                run.error.add_note(line)
+            for problem in problems:
+                run.error.add_note(f"- {problem.text}")
             raise run.error
         if run.failed and not problems:
             pytest.fail(run.reason, pytrace=False)
-        lines = lines[::2]
     elif findings.dependencies:
-        case.judge.table("dependencies", summary.rows(findings))
         case.item.add_report_section("call", SECTION, "\n".join([effort, *summary.overview(findings, replay)]))
+        tables = {
+            "dependencies": summary.rows(findings),
+            "smallest sets of faults": [{"replay": replay(run.faults)} for run in findings.smallest_sets()],
+            "not tried": [{"faults": f, "reason": r} for r, names in summary.untried(findings).items() for f in names],
+        }
+        case.judge.tables |= {name: list(rows) for name, rows in tables.items() if rows}
+    lines = []
+    for problem in problems:
+        remedy, command = REMEDIES[problem.kind], replay(problem.run.faults)
+        subject = str(problem.run.faults[-1].dependency)
+        case.judge.bad(subject, seen=problem.text, code=problem.kind, remedy=f"{remedy}; replay: `{command}`")
+        lines += [f"- {problem.text}", f"    remedy: {remedy}", f"    replay: {command}"]
     if problems:
         case.explained, count = True, "one problem" if len(problems) == 1 else f"{len(problems)} problems"
         pytest.fail("\n".join([f"the faults show {count}:", *lines]), pytrace=False)

@@ -49,7 +49,7 @@ def test_the_corrected_example_passes(team):
 
 def test_the_search_finds_each_planted_flaw_and_its_command_replays_it(team):
     (result,) = team.results(f"pytest test_flawed.py {DEV} || [ $? = 1 ]", STORE)
-    problems = dict(re.findall(r"(?m)^- (.*)\n +(pytest .*)$", result["reason"]))
+    problems = dict(re.findall(r"(?m)^- (.*)\n.*\n +replay: (pytest .*)$", result["reason"]))
     flaws = (
         "retries multiply",
         "gives up on catalog",
@@ -92,7 +92,7 @@ scenario: the prices cannot be read
 people: {operator: ann, approver: bob}
 impact: disrupt
 objectives: {slo: error_rate < 5%}
-probe: {url: "http://frontend.store", inside: true, namespace: store, timeout: 5s}
+probe: {url: "http://frontend.store", inside: true, expect: Dune, namespace: store, timeout: 5s}
 setup:
   - {name: create the namespace, apply: namespace.yaml}
   - {name: deploy, apply: k8s.yaml, namespace: store}

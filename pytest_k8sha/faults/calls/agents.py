@@ -83,6 +83,7 @@ class Agents:
             "image": self._image,
             "imagePullPolicy": "IfNotPresent",
             "command": self._command("guard"),
+            "terminationMessagePolicy": "FallbackToLogsOnError",
             "workingDir": "/k8sha",
             "securityContext": {"privileged": True, "runAsUser": 0},
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},

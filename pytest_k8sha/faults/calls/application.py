@@ -105,7 +105,9 @@ class Application:
             return sorted((ip, to or port) for (ip, to), _ in fitting)
         host = self._external_names[str(target)] if target else host
         aliases = {alias["ip"] for alias in pod["spec"].get("hostAliases") or [] if host in alias["hostnames"]}
-        return [(ip, port) for ip in sorted(aliases or self._ips(host))]
+        in_namespace = f"{host}.{pod['metadata']['namespace']}.svc"  # such as db-0.db
+        has_service = "." in host and self._find(host.partition(".")[2], self._services)
+        return [(ip, port) for ip in sorted(aliases or self._ips(in_namespace if has_service else host))]
 
     def _ips(self, host: str) -> set[str]:
         try:
@@ -147,8 +149,11 @@ class Application:
         if any(pod["spec"].get("hostNetwork") for pod in pods):
             raise UsageError("the caller uses its node's network, so a fault would affect other callers", value=caller)
         if not self.addresses(target, pods[0]):
+            if (service := self.target(target)) and service.addresses:
+                ports = map(str, sorted(set(service.addresses.values())))
+                raise UsageError("the Service has no such port", value=target, allowed=ports)
             names = sorted(self.name_of(service) for service in self._services if service.namespace in self.namespaces)
-            problem = "the target is no Service with this port, and no host name that the cluster can resolve"
+            problem = "the target is no Service with endpoints, and no host name that the cluster can resolve"
             raise UsageError(problem, value=target, allowed=names)
 
 

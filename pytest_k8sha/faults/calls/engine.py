@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
@@ -28,10 +27,9 @@ def effect(fault: CallFault, calls: Sequence[Call]) -> Observation:
     caller, target = fault.dependency
     if count := sum(call.fault == str(fault) for call in calls):
         return Observation(holds=True, seen=f"calls from {caller} to {target} were {_EFFECTS[fault.action]}: {count}")
-    if fault.action == "status" and (protocols := Counter(call.protocol for call in calls if not call.fault)):
+    if fault.action == "status" and any(call.dependency.caller == caller and not call.fault for call in calls):
         needed = "HTTP or gRPC" if fault.value.isdigit() else "gRPC"
-        problem = f"this status needs {needed} without TLS, but the calls of {caller} use {', '.join(protocols)}"
-        return Observation(holds=False, seen=f"{problem}; use refuse, hang or delay")
+        return Observation(holds=False, seen=f"{caller} made no call to {target} with {needed}, and without TLS")
     return Observation(holds=False, seen=f"{caller} made no call to {target}")
 
 

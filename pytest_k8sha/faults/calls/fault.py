@@ -85,6 +85,7 @@ class Call:
     outcome: str
     fault: str = ""
     connection: int = 0
+    pod: str = ""
 
     @property
     def waited(self) -> float:

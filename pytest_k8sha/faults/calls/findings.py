@@ -16,10 +16,18 @@ if TYPE_CHECKING:
 MARGIN = 0.25
 """Seconds within which a service that passes a cancellation on ends its own call."""
 
+REMEDIES = {
+    "no-timeout": "give the call a timeout, or raise max_timeout if it has a longer one",
+    "timeout-order": "lower the inner timeout so that all its attempts fit, or pass the caller's deadline on",
+    "retries": "retry in only one service of the chain",
+    "no-recovery": "connect again after an error, and let a circuit breaker close again",
+    "required": "handle the failure of this call, or add it to `required`",
+}
+
 
 @dataclass(frozen=True)
 class Problem:
-    """``kind`` is no-timeout, timeout-order, retries, no-recovery or required."""
+    """``kind`` is a key of `REMEDIES`."""
 
     kind: str
     text: str
@@ -70,9 +78,8 @@ class Findings:
         """Returns how often each caller tries a failing call, from the faulty dependency up the chain. gRPC opens
         refused connections on its own schedule, and calls in the background distort a long hang: neither counts."""
         fault, before = run.faults[-1], self.search.parent(run)
-        if fault.action not in {"refuse", "status"} or (
-            fault.action == "refuse" and "http2" in before.protocols(fault.dependency)
-        ):
+        countable = {"status"} if "http2" in before.protocols(fault.dependency) else {"refuse", "status"}
+        if fault.action not in countable or fault.dependency in self.search.background:
             return []
         counts = run.counts.copy()
         # Many clients connect again by themselves when a pooled connection is reset.

@@ -149,7 +149,7 @@ class Proxy:
             answer = self._agents.ask(node, {"pods": {uid: self._state(*entry) for uid, entry in local.items()}})
             for uid, report in answer["pods"].items():
                 self.intercepted.add(uid)
-                self._store(node, self.application.name_of(local[uid][0]), report)
+                self._store(node, uid, self.application.name_of(local[uid][0]), report)
 
     def _state(self, workload: Component, pod: Object) -> dict[str, Any]:
         faults = [
@@ -168,14 +168,13 @@ class Proxy:
         versions = sorted({6 if ":" in ip else 4 for ip in ips_of(pod)})
         return {"versions": versions, "faults": faults, "all": bool(observers), "close": any(observers)}
 
-    def _store(self, node: str, caller: str, report: dict[str, Any]) -> None:
+    def _store(self, node: str, pod: str, caller: str, report: dict[str, Any]) -> None:
         faulted = {str(fault): fault.dependency for fault in self._faults}
         for call in report["calls"]:
             ip, port = call["destination"]
             if port != _DNS or call["fault"]:
-                dependency = faulted.get(call["fault"]) or Dependency(
-                    caller, self.application.target_at(ip, port, call["host"])
-                )
-                fields = (call[key] for key in ("protocol", "start", "end", "outcome", "fault", "connection"))
-                self._calls[node, call["id"]] = Call(dependency, *fields)
+                target = self.application.target_at(ip, port, call["host"])
+                fields = {key: call[key] for key in ("protocol", "start", "end", "outcome", "fault", "connection")}
+                dependency = faulted.get(call["fault"], Dependency(caller, target))
+                self._calls[node, call["id"]] = Call(dependency, pod=pod, **fields)
         self.open |= {Dependency(caller, self.application.target_at(*to)) for to in report["open"] if to[1] != _DNS}

@@ -2,24 +2,31 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
-from pytest_k8sha.faults.calls.search import Faults, Run
+from pytest_k8sha.faults.calls.search import Faults, Run, describe
 from pytest_k8sha.faults.chaos.faults import pod_fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.calls.fault import Call, CallFault, Dependency
     from pytest_k8sha.faults.calls.proxy import Proxy
 
 QUIET = 0.2
 """Seconds without a new call after which a run is over. A service may call others after it has answered."""
 LINGER = 2.0
 """The longest wait for that, in seconds, unless a call hangs."""
+PROBES = 16.0
+"""The longest wait for a probe to run, in seconds."""
 
 
 @dataclass
@@ -31,6 +38,7 @@ class ProxiedTest:
     test: Callable[[], BaseException | None]
     namespaces: Callable[[], list[str]]
     runs: int = 0
+    background: set[Dependency] = field(default_factory=set)
     _reported: int = 0
 
     @contextmanager
@@ -59,25 +67,63 @@ class ProxiedTest:
             if run.failed and connected:
                 self.restart(connected)
                 run = self.run(())
+            if not run.failed:
+                self._watch_idle()
             yield run
 
     def run(self, faults: Faults) -> Run:
         proxy, self.runs = self.proxy, self.runs + 1
+        logging.getLogger(__name__).info("run %d: %s", self.runs, describe(faults) or "no fault")
         with proxy.injected(faults):
-            earlier, since = {call.dependency for call in proxy.calls(self._reported)}, len(proxy.calls())
+            earlier, since = proxy.calls(self._reported), len(proxy.calls())
+            is_unready = len(faults) == 1 and self._fails_probes(faults[0], since)
             timer, error = clock.Deadline(0), self.test()
             seconds = timer.spent
             proxy.sync()
             blocked = any(call.outcome == "limit" for call in proxy.calls(since))
             self._await_quiet(since)
-        calls, behind = proxy.calls(since), proxy.application.behind
+        calls = proxy.calls(since)
         self._reported = since + len(calls)
-        internal = {
-            d for d in {call.dependency for call in calls} if behind(d.target) == {d.caller}
-        }  # such as replication
-        return Run(
-            faults, [call for call in calls if call.dependency not in internal], error, blocked, seconds, earlier
-        )
+        if is_unready:
+            caller = faults[0].dependency.caller
+            error = AssertionError(f"no pod of {caller} is ready: its probe needs {faults[0].dependency.target}")
+            self._wait(lambda: all(map(is_ready, self.pods(caller))), START)
+        return Run(faults, self._without_peers(calls), error, blocked, seconds, earlier)
+
+    def _without_peers(self, calls: list[Call]) -> list[Call]:
+        """Omits the calls between the pods of one workload, such as replication."""
+        behind = cache(self.proxy.application.behind)
+        return [call for call in calls if behind(call.dependency.target) != {call.dependency.caller}]
+
+    def pods(self, caller: str) -> list[Object]:
+        return [pod for workload in self.proxy.application.callers(caller) for pod in workload.pods]
+
+    def _watch_idle(self) -> None:
+        """Finds the calls that are made without the test, for as long as it takes every probe to run once."""
+        application = self.proxy.application
+        pods = [pod for c in application.workloads if c.namespace in application.namespaces for pod in c.pods]
+        if periods := [probe["periodSeconds"] for probe in _probes(pods)]:
+            self._wait(lambda: False, LINGER / 2)  # the test's own calls end
+            since = len(self.proxy.calls())
+            self._wait(lambda: False, min(max(periods) + 1, PROBES))
+            self.background = {call.dependency for call in self._without_peers(self.proxy.calls(since))}
+
+    def _fails_probes(self, fault: CallFault, since: int) -> bool:
+        """Lets a fault on a background call take effect. A refusal lasts until a probe could have failed."""
+        caller = fault.dependency.caller
+        if fault.dependency not in self.background:
+            return False
+        self._wait(lambda: any(call.fault for call in self.proxy.calls(since)), PROBES)
+        seconds = [probe["periodSeconds"] * probe["failureThreshold"] + 2 for probe in _probes(self.pods(caller))]
+        limit = min(max(seconds, default=0), 3 * PROBES) if fault.action == "refuse" else 0
+        return bool(limit) and self._wait(lambda: not any(map(is_ready, self.pods(caller))), limit)
+
+    def _wait(self, condition: Callable[[], bool], seconds: float) -> bool:
+        deadline = clock.Deadline(seconds)
+        while not condition() and not deadline.passed:
+            clock.pause(min(2 * QUIET, deadline.left))
+            self.proxy.sync()
+        return condition()
 
     def _await_quiet(self, since: int) -> None:
         linger, longest, previous = clock.Deadline(LINGER), clock.Deadline(self.proxy.hang_limit + LINGER), None
@@ -91,11 +137,16 @@ class ProxiedTest:
 
     def restart(self, callers: Collection[str]) -> None:
         """Restarts the containers if it can: their pods keep the rules, so even their first connections are proxied."""
-        pods = [
-            pod for caller in callers for workload in self.proxy.application.callers(caller) for pod in workload.pods
-        ]
+        pods = [pod for caller in callers for pod in self.pods(caller)]
         action = "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
         namespaces = [pod["metadata"]["namespace"] for pod in pods]
         names = [f"{namespace}/{name_of(pod)}" for namespace, pod in zip(namespaces, pods, strict=True)]
         pod_fault(self.cluster, "restart", action, namespaces, names, accept=["outage", "budget"]).run()
         self.proxy.sync()
+
+
+def _probes(pods: list[Object]) -> list[Object]:
+    """Returns the probes that run code of the application, which may call a dependency."""
+    containers = [container for pod in pods for container in pod["spec"]["containers"]]
+    probes = [container.get(kind) for container in containers for kind in ("readinessProbe", "livenessProbe")]
+    return [probe for probe in probes if probe and "tcpSocket" not in probe]

@@ -7,7 +7,7 @@ are combined only where one has made a new call appear.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence, Sized
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Protocol
@@ -32,7 +32,7 @@ class Run:
     error: BaseException | None = None
     blocked: bool = False
     seconds: float = 0.0
-    earlier: Collection[Dependency] = ()
+    earlier: Sequence[Call] = ()
 
     @property
     def failed(self) -> bool:
@@ -87,16 +87,19 @@ class Runner(Protocol):
         """Runs the test with the faults, and undoes them."""
 
     def restart(self, callers: Collection[str]) -> None: ...
+    def pods(self, caller: str) -> Sized: ...
 
 
 @dataclass
 class Search:
-    """``budget`` limits the runs with faults. With ``replay``, only these faults are tried."""
+    """``budget`` limits the runs with faults. With ``replay``, only these faults are tried. ``background`` are the
+    calls that are also made without the test."""
 
     runner: Runner
     budget: int
     recover_within: float
     replay: Faults = ()
+    background: Collection[Dependency] = ()
     baseline: Run = field(default_factory=lambda: Run((), []))
     results: dict[Faults, Run] = field(default_factory=dict)
     unrecovered: list[Run] = field(default_factory=list)
@@ -106,8 +109,8 @@ class Search:
     """Why the search ended early."""
     _usual: set[Dependency] = field(default_factory=set)
     """The calls that every run without faults makes."""
-    _missing: set[Dependency] = field(default_factory=set)
-    """The usual calls that have not been made again since a fault hit them."""
+    _missing: set[tuple[Dependency, str]] = field(default_factory=set)
+    """The usual calls that a pod has not made again since a fault hit them."""
     _unverified: list[Run] = field(default_factory=list)
     """The runs after which the application has not been seen healthy."""
     _careful: bool = False
@@ -118,8 +121,9 @@ class Search:
         """``first`` is a run without faults. Raises `Inconclusive` if the test fails without faults."""
         self._require_pass(first)
         second = self._require_pass(self.runner.run(()))
-        self._usual = first.counts.keys() & second.counts.keys()
-        self.baseline = Run((), [*second.calls, *(call for call in first.calls if call.dependency not in self._usual)])
+        self._usual = (first.counts.keys() & second.counts.keys()) - {*self.background}
+        only_first = [call for call in first.calls if call.dependency not in second.counts]
+        self.baseline = Run((), [*second.calls, *only_first])
         self._careful = self._effect_lasted = bool(self.replay)
         while (planned := self._pending()) or self._unverified:
             if not planned:
@@ -156,7 +160,7 @@ class Search:
         if self.replay:
             yield from (self.replay[:-1], self.replay)  # a run is compared with that without its last fault
             return
-        for dependency in self.baseline.counts:
+        for dependency in (*self.baseline.counts, *sorted(self.background)):
             first, *remaining = ((fault,) for fault in _faults_on(dependency, self.baseline))
             recurs = dependency in self._usual or (first in self.results and self.results[first].had_effect)
             yield from (first, *remaining) if recurs else (first,)
@@ -199,11 +203,15 @@ class Search:
         """Also returns whether the callers of earlier faults are calling again."""
         self.budget -= 1
         run = self.runner.run(faults)
-        self._missing -= {*run.counts, *run.earlier}
-        is_trusted = not self._missing
-        self._missing |= {fault.dependency for fault in faults if run.hits(fault)} & self._usual
-        self._unverified = [run] if is_trusted and not run.failed else [*self._unverified, run]
+        is_trusted = self._calls_again(run)
+        self._unverified = [run] if not self._missing and not run.failed else [*self._unverified, run]
+        self._missing |= {(c.dependency, c.pod) for c in run.calls if c.fault and c.dependency in self._usual}
         return run, is_trusted
+
+    def _calls_again(self, run: Run) -> bool:
+        """Whether each missing call was made, if only by another replica."""
+        self._missing -= {(call.dependency, call.pod) for call in (*run.calls, *run.earlier)}
+        return all(dependency in run.counts for dependency, _ in self._missing)
 
     def _failures_repeat(self, suspects: list[Run]) -> bool:
         """Call it when the test passes again. The last of several failures in a row may be a late effect of an earlier
@@ -240,9 +248,16 @@ class Search:
         return False
 
     def _is_healthy(self) -> bool:
-        run = self.runner.run(())
-        self._missing -= {*run.counts, *run.earlier}
-        return not run.failed and not self._missing
+        """Repeats the test until a request has most likely reached each replica that a fault has hit."""
+        replicas = max((len(self.runner.pods(dependency.caller)) for dependency, _ in self._missing), default=1)
+        for _ in range(4 * replicas):
+            run = self.runner.run(())
+            if not self._calls_again(run) or run.failed:
+                return False
+            if not self._missing:
+                break
+        self._missing.clear()
+        return True
 
     def _await_healthy(self) -> bool:
         deadline = clock.Deadline(self.recover_within)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.calls.search import Faults, dependencies, describe
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.calls.fault import Dependency
-    from pytest_k8sha.faults.calls.findings import Findings, Problem
+    from pytest_k8sha.faults.calls.findings import Findings
     from pytest_k8sha.faults.calls.search import Run
 
 Replay = Callable[[Faults], str]
@@ -56,15 +56,16 @@ def overview(findings: Findings, replay: Replay) -> list[str]:
     lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in cells]
     if sets := findings.smallest_sets():
         lines += ["", "Smallest sets of faults that fail the test:", *(f"  {replay(run.faults)}" for run in sets)]
+    for reason, names in untried(findings).items():
+        lines += ["", f"Not tried, because {reason}:", *(f"  {name}" for name in names)]
+    return lines
+
+
+def untried(findings: Findings) -> dict[str, list[str]]:
+    """Returns the faults that were not tried, by reason."""
     reasons: dict[str, list[str]] = {}
     unmade = [faults for faults, run in findings.search.results.items() if not run.had_effect]
     missed = {faults: "the call was not made again" for faults in unmade if not findings.need(faults[-1].dependency)}
     for faults, reason in (missed | findings.search.untried).items():
         reasons.setdefault(reason, []).append(describe(faults))
-    for reason, names in reasons.items():
-        lines += ["", f"Not tried, because {reason}:", *(f"  {name}" for name in names)]
-    return lines
-
-
-def problem_lines(problems: Sequence[Problem], replay: Replay) -> list[str]:
-    return [line for p in problems for line in (f"- {p.text}", f"    {replay(p.run.faults)}")]
+    return reasons

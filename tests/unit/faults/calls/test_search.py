@@ -2,6 +2,7 @@
 
 import itertools
 import math
+import random
 
 import pytest
 
@@ -18,11 +19,12 @@ LIMIT = 30.0
 class Application:
     """A service is a function of ``call``, which returns whether a call succeeded. The test calls ``front``."""
 
-    def __init__(self, **services):
+    def __init__(self, replicas=1, **services):
+        self.replicas, self._random = replicas, random.Random(1)  # noqa: S311
         self.services, self.runs, self.restarted, self.state = services, 0, [], {}
 
     def run(self, faults):
-        self.runs += 1
+        self.runs, self._pod = self.runs + 1, str(self._random.randrange(self.replicas))
         self._faults, self._calls, self._now = {fault.dependency: fault for fault in faults}, [], 0.0
         error = None if self._serve("front") else AssertionError("no page")
         blocked = any(call.outcome == "limit" for call in self._calls)
@@ -32,11 +34,14 @@ class Application:
         self.restarted += callers
         self.state.clear()
 
+    def pods(self, _):
+        return range(self.replicas)
+
     def _serve(self, name):
         def call(target, timeout=1.0, attempts=1):
             return any(self._call(Dependency(name, target), timeout) for _ in range(attempts))
 
-        return self.services[name](call, self.state) if name in self.services else True
+        return self.services[name](call, self.state.setdefault(self._pod, {})) if name in self.services else True
 
     def _call(self, dependency, timeout):
         start, fault = self._now, self._faults.get(dependency)
@@ -47,7 +52,7 @@ class Application:
         outcome = "limit" if action == "hang" and in_time else "answered" if succeeded else "error"
         if self._now - start >= timeout:
             self._now, outcome, succeeded = start + timeout, "cancelled", False
-        self._calls.append(Call(dependency, "http", start, self._now, outcome, str(fault or "")))
+        self._calls.append(Call(dependency, "http", start, self._now, outcome, str(fault or ""), pod=self._pod))
         return succeeded
 
 
@@ -56,8 +61,8 @@ def _quick_recovery(monkeypatch):
     monkeypatch.setattr(search_module, "RECOVERY_POLL", 0.001)
 
 
-def searched(application, budget=100, required=None, replay=(), recover_within=0.05):
-    search = Search(application, budget, recover_within, tuple(map(CallFault.parse, replay)))
+def searched(application, budget=100, required=None, replay=(), recover_within=0.05, background=()):
+    search = Search(application, budget, recover_within, tuple(map(CallFault.parse, replay)), background)
     search.run(application.run(()))
     findings = Findings(search, lambda target: {target}, LIMIT, required)
     findings.confirm()
@@ -266,3 +271,22 @@ def test_a_propagated_deadline_beside_a_probe_is_in_order():
 def test_a_service_that_gives_up_with_the_test_has_no_known_timeout():
     findings = judged((0, 5, "cancelled"), (0.01, 5, "cancelled"), error=TimeoutError(), seconds=5.0)
     assert summary.rows(findings)[1]["timeout"].startswith("unknown")
+
+
+def test_one_replica_of_many_that_does_not_recover_is_found_and_replayed():
+    findings = searched(Application(replicas=6, front=never_calls_again))
+    assert problems(findings) == {("no-recovery", "db")}
+    replay = [str(fault) for fault in findings.problems()[0].run.faults]
+    assert problems(searched(Application(replicas=6, front=never_calls_again), replay=replay)) == {
+        ("no-recovery", "db")
+    }
+    assert not problems(searched(Application(replicas=6, front=shop)))
+
+
+def test_a_call_that_a_probe_also_makes_is_still_combined_as_a_fallback():
+    def front(call, _):
+        call("db")
+        return call("cache") or call("db")
+
+    findings = searched(Application(front=front), background={Dependency("front", "db")})
+    assert needs(findings) == {"cache": "fallback", "db": "fallback"}
