@@ -90,13 +90,18 @@ def test_the_rules_are_removed_when_the_run_is_killed(engine, team):
 DRILL = """
 scenario: the prices cannot be read
 people: {operator: ann, approver: bob}
+clusters: {dev: {provider: kind}}
 impact: disrupt
 objectives: {slo: error_rate < 5%}
 probe: {url: "http://frontend.store", inside: true, expect: Dune, namespace: store, timeout: 5s}
 setup:
   - {name: create the namespace, apply: namespace.yaml}
   - {name: deploy, apply: k8s.yaml, namespace: store}
-  - {name: wait, wait: recovery}
+  - {name: start prices, wait: {object: deployment/prices}, namespace: store}
+  - {name: start stock, wait: {object: deployment/stock}, namespace: store}
+  - {name: start catalog, wait: {object: deployment/catalog}, namespace: store}
+  - {name: start recommendations, wait: {object: deployment/recommendations}, namespace: store}
+  - {name: start frontend, wait: {object: deployment/frontend}, namespace: store}
 steps:
   - name: the stock hangs
     experiment: {action: hang, calls: {namespace: store, from: catalog, to: stock}, hold: 3s}
@@ -106,7 +111,5 @@ steps:
 def test_a_drill_step_makes_a_call_hang(engine, team):
     (team.home / STORE / "namespace.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: store}}")
     (team.home / STORE / "stock.drill.yaml").write_text(DRILL)
-    assert "calls from catalog to stock were held" in team.run(
-        "k8sha drill run stock.drill.yaml --cluster dev=kind 2>&1", STORE
-    )
+    assert "calls from catalog to stock were held" in team.run("k8sha drill run stock.drill.yaml 2>&1", STORE)
     assert not rules(engine, team)
