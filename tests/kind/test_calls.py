@@ -88,7 +88,7 @@ def test_the_rules_are_removed_when_the_run_is_killed(engine, team):
 
 
 DRILL = """
-scenario: the prices cannot be read
+scenario: the stock cannot be read
 people: {operator: ann, approver: bob}
 clusters: {dev: {provider: kind}}
 impact: disrupt
@@ -103,13 +103,13 @@ setup:
   - {name: start recommendations, wait: {object: deployment/recommendations}, namespace: store}
   - {name: start frontend, wait: {object: deployment/frontend}, namespace: store}
 steps:
-  - name: the stock hangs
-    experiment: {action: hang, calls: {namespace: store, from: catalog, to: stock}, hold: 3s}
+  - name: the stock is refused
+    experiment: {action: refuse, calls: {namespace: store, from: catalog, to: stock}, hold: 3s}
 """
 
 
-def test_a_drill_step_makes_a_call_hang(engine, team):
+def test_a_drill_step_refuses_a_call(engine, team):
     (team.home / STORE / "namespace.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: store}}")
     (team.home / STORE / "stock.drill.yaml").write_text(DRILL)
-    assert "calls from catalog to stock were held" in team.run("k8sha drill run stock.drill.yaml 2>&1", STORE)
+    assert "calls from catalog to stock were refused" in team.run("k8sha drill run stock.drill.yaml 2>&1", STORE)
     assert not rules(engine, team)

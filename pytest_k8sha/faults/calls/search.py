@@ -171,7 +171,16 @@ class Search:
                 continue
             if len(faults) == 1 and last.action == "hang" and run.timeout and run.timeout > 0.1:
                 yield (CallFault(last.dependency, "delay", f"{round(0.8 * run.timeout, 1):g}s"),)
-            expected = {*self._usual, *(self.parent(run).counts if faults[:-1] else ()), *dependencies(faults)}
+            if len(faults) == 1 and last.action == "refuse" and last.dependency not in self.background:
+                # A fallback is no new call if a probe makes it too.
+                fallbacks = [CallFault(d, "refuse") for d in self.background if d.caller == last.dependency.caller]
+                yield from ((last, f) for f in fallbacks if (f,) in self.results and not self.results[f,].failed)
+            expected = {
+                *self._usual,
+                *self.background,
+                *(self.parent(run).counts if faults[:-1] else ()),
+                *dependencies(faults),
+            }
             for dependency in (dependency for dependency in run.counts if dependency not in expected):
                 # After the first way to reach a new call, only equal faults are combined: two hangs add up.
                 is_first = (key := (*dependencies(faults), dependency)) not in expanded
