@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.calls.search import HTTP, Run, Search, dependencies
+from pytest_k8sha.faults.calls.search import HTTP, NotReady, Run, Search, dependencies
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Need
@@ -159,4 +159,5 @@ class Findings:
         names = {name for to in (target, target.rpartition(":")[0]) for name in (to, f"{caller}->{to}")}
         listed = {"".join(entry.split()) for entry in self.required or ()}
         if self.required is not None and run.failed and len(run.faults) == 1 and not names & listed:
-            yield "required", f"{caller} requires {target}, which the test does not list as required"
+            cause = f" ({run.error})" if isinstance(run.error, NotReady) else ""
+            yield "required", f"{caller} requires {target}{cause}, which the test does not list as required"

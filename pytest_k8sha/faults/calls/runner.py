@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
-from pytest_k8sha.faults.calls.search import Faults, Run, describe
+from pytest_k8sha.faults.calls.search import Faults, NotReady, Run, describe
 from pytest_k8sha.faults.chaos.faults import pod_fault
 
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ class ProxiedTest:
         self._reported = since + len(calls)
         if is_unready:
             caller = faults[0].dependency.caller
-            error = AssertionError(f"no pod of {caller} is ready: its probe needs {faults[0].dependency.target}")
+            error = NotReady(f"no pod of {caller} stays ready")
             self._wait(lambda: all(map(is_ready, self.pods(caller))), START)
         return Run(faults, self._without_peers(calls), error, blocked, seconds, earlier)
 

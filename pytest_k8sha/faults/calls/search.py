@@ -22,6 +22,10 @@ HTTP = {"http", "http2"}
 RECOVERY_POLL = 1.0
 
 
+class NotReady(AssertionError):
+    """A fault has made the probes of all its caller's pods fail."""
+
+
 @dataclass
 class Run:
     """One run of the test. ``blocked`` is true if the test went on only after a hang had reached its limit. ``earlier``
