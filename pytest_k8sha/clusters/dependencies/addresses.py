@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from functools import lru_cache
+from itertools import takewhile
 from typing import NamedTuple
 
 from pytest_k8sha.core.safety.free_text import SENSITIVE
@@ -152,7 +153,7 @@ def _in_item(item: str, key: str, *, is_called: bool, is_whole: bool, is_safe: b
         rest, is_safe = f"{re.split(r'[/?#;]', user, maxsplit=1)[0].rpartition('@')[2]},{rest}", False
     authority, *path = re.split(r"[/?#;\\)}]", rest.removeprefix("//" if at else ""), maxsplit=1)
     is_safe = is_safe and not _DOCUMENT.search(f"{key} {item.lower()}")
-    for part in authority.split(","):
+    for part in takewhile(lambda part: "=" not in part, authority.split(",")):  # options may hold a password
         if not (match := _HOST_PORT.fullmatch(part)) or int(match[2] or 0) > 65535:
             continue
         host, port = match[1], int(match[2] or _PORTS.get(scheme, 0))
@@ -162,4 +163,5 @@ def _in_item(item: str, key: str, *, is_called: bool, is_whole: bool, is_safe: b
         elif port or not (at or (path and not is_called and ".svc" not in host)):  # else an e-mail address, or a path
             is_certain = is_host_key or is_called or ".svc" in host or (is_address_key and "." in host)
             is_meant = (is_address_key if port else is_host_key and key != "h") and bool(_TOP_LEVEL.search(host))
-            yield Address(host, port, is_certain, is_safe and is_meant)
+            may_be_secret = SENSITIVE.search(key) or key.endswith("pass")  # such as PROXY_PASS
+            yield Address(host, port, is_certain, is_safe and is_meant and not may_be_secret)

@@ -32,7 +32,7 @@ ANNOTATION = "k8sha.dev/dependencies"
 MAX_EDGES = 50_000
 """So many fit into one line of a snapshot or a record."""
 GATEWAY_API = "gateway.networking.k8s.io"
-_MAX_ANNOTATION, _MAX_UNPACKED = 2**20, 2**25
+_MAX_ANNOTATION, _MAX_UNPACKED = 200_000, 2**25  # all annotations of an object may have 256 KiB
 _TEMPLATES = dict.fromkeys(("Deployment", "StatefulSet", "DaemonSet", "Job"), "spec.template")
 _TEMPLATES["CronJob"] = "spec.jobTemplate.spec.template"
 _KINDS = {"apps/v1": ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet"), "batch/v1": ("CronJob", "Job")}
@@ -92,7 +92,9 @@ def _read(lists: Snapshot, namespaces: Collection[str]) -> DependencyMap:
     kinds = _KINDS | grouped((kind.api_version, kind.kind) for kind in routes)
     objects = _objects(lists, kinds, namespaces, gaps)
     if namespaces:  # their workloads may call any Service
-        objects += _listed("Service", lambda _: lists.current("v1", "Service"), (), {})
+        elsewhere = dict[str, str]()
+        objects += _listed("Service", lambda _: lists.current("v1", "Service"), (), elsewhere)
+        gaps |= {f"{kind} of other namespaces": reason for kind, reason in elsewhere.items()}
     return source.merged(_map_of(objects, lambda _: {}, gaps)) if source else _map_of(objects, config_maps, gaps)
 
 
@@ -173,12 +175,19 @@ def _backends(workloads: Mapping[str, list[Object]], objects: Sequence[Object]) 
     selecting = (obj for obj in objects if obj["kind"] == "Service" and value_at(obj, "spec.selector"))
     selectors = grouped((_key(s)[0], ({"matchLabels": s["spec"]["selector"]}, str(ObjectRef.of(s)))) for s in selecting)
     indexes = {namespace: SelectorIndex(items) for namespace, items in selectors.items()}
-    return grouped(
+    selected = grouped(
         (service, name)
         for name, pods in sorted(workloads.items())
         if (index := indexes.get(parts_of(name)[1]))
         for service in dict.fromkeys(index.matching(*map(labels_of, pods)))
     )
+
+    def serves(name: str) -> tuple[bool, bool]:
+        """A backup job, or a workload without pods, often has the labels of the one that answers."""
+        return parts_of(name)[0] not in {"Job", "CronJob"}, any(pod.get("kind") == "Pod" for pod in workloads[name])
+
+    best = {service: max(map(serves, names)) for service, names in selected.items()}
+    return {service: [name for name in names if serves(name) == best[service]] for service, names in selected.items()}
 
 
 def _route_edges(route: Object, services: Services) -> Iterator[Edge]:

@@ -41,7 +41,8 @@ class Services:
             host = str(spec.get("externalName")).lower().rstrip(".")
             alias = address._replace(host=host, is_certain=True, may_be_outside=True)
             return self.resolve(alias, "", aliases - 1) if aliases else None
-        port = address.port if address.port in ports else ports[0] if len(set(ports)) == 1 else 0
+        is_open = address.port and spec.get("clusterIP") == "None"  # any port of its pods can be called
+        port = address.port if is_open or address.port in ports else ports[0] if len(set(ports)) == 1 else 0
         return f"Service {key[0]}/{key[1]}", port
 
     def _find(self, host: str, namespace: str) -> tuple[str, str] | None:

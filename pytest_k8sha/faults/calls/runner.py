@@ -54,13 +54,11 @@ class ProxiedTest:
                     yield Run((), [], error)
                     return
                 proxy.add_namespaces(self.namespaces())
-            stack.enter_context(proxy.observing())
-            connected = {dependency.caller for dependency in proxy.open}
             stack.enter_context(proxy.observing(close=True))
             intercepted, run = set(proxy.intercepted), self.run(())
             proxy.add_namespaces(self.namespaces())
             proxy.sync()
-            connected |= {dependency.caller for dependency in proxy.open} if proxy.intercepted - intercepted else set()
+            connected = {dependency.caller for dependency in proxy.open}
             # A client may fail once on a connection that was closed, and some never connect again.
             if proxy.intercepted - intercepted or (run.failed and connected):
                 run = self.run(())

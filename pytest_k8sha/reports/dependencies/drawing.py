@@ -35,7 +35,8 @@ class Drawing:
 def drawings(dependencies: DependencyMap, budget: int) -> Iterator[Drawing]:
     """Yields drawings with at most ``budget`` calls in all."""
     single = {service: names[0] for service, names in dependencies.backends.items() if len(names) == 1}
-    calls = grouped(((edge.caller, single.get(edge.target, edge.target)), edge) for edge in dependencies.edges)
+    ends = ((edge, single.get(edge.target, edge.target)) for edge in dependencies.edges)
+    calls = grouped(((edge.caller, target), edge) for edge, target in ends if target != edge.caller)
     is_small = len(calls) <= MAX_CALLS // 2
     groups = grouped(("All calls" if is_small else f"Calls from {parts_of(call[0])[1]}", call) for call in calls)
     for title, members in sorted(groups.items()):

@@ -29,6 +29,8 @@ def compare(judge: Judge, bia: Bia, dependencies: DependencyMap) -> None:
     gaps = {kind: why for kind, why in dependencies.gaps.items() if not kind.endswith(("Routes", "Ingresses"))}
     if gaps and (callers or any(entry.workloads for entry in entries)):
         judge.unsure(ObjectRef.for_name("the dependency map"), DependencyMap(gaps=gaps).gap_text)
+    elif gaps:
+        judge.skip(ObjectRef.for_name("the dependency map"), DependencyMap(gaps=gaps).gap_text)
     for service in bia.services:
         queue, covered = [*callers.get(service.name, ())], {service.name, *service.dependencies}
         resources = {resource.name for resource in bia.critical_resources if service.name in resource.services}

@@ -128,6 +128,12 @@ def test_evidence_withholds_the_hosts_of_the_map() -> None:
     assert b"example.com" not in Pseudonyms([original]).record(original, {})
 
 
+def test_a_call_of_a_workload_to_itself_is_not_drawn() -> None:
+    edges = Edge(WEB, "Service shop/self", 80, "observed"), Edge(WEB, "bank.test", 443, "observed")
+    [drawing] = drawings(DependencyMap(edges, {"Service shop/self": [WEB]}), 100)
+    assert list(drawing.calls) == [(WEB, "bank.test")]
+
+
 def test_callers_are_drawn_left_of_their_targets_and_no_boxes_overlap() -> None:
     [drawing] = drawings(DependencyMap((*EDGES, Edge(WEB, "Service pay/db", 0, "observed")), BACKENDS), 100)
     assert all(drawing.boxes[caller][0] < drawing.boxes[target][0] for caller, target in drawing.calls)

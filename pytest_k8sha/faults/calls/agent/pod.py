@@ -27,6 +27,7 @@ class Pod:
         self._refusals: dict[int, list[tuple[Fault, Address, int]]] = {}
         """The rules that refuse connections, each with the number of packets that were already reported."""
         self._queue: PacketQueue | None = None
+        self._closed: list[OpenConnection] = []
 
     async def configure(self, settings: dict[str, Any]) -> None:
         """``settings`` has the IP ``versions``, the ``faults``, whether to proxy ``all`` connections, and whether to
@@ -42,13 +43,16 @@ class Pod:
             await asyncio.start_server(self._serve, sock=listener, backlog=1024)
             self._ports[version] = listener.getsockname()[1]
         self._set_rules(faults, [], everything=settings["all"])
+        was_closing, self._settings = self._settings.get("close"), settings
+        if was_closing:  # every connection is proxied, and reading the kernel's table is slow
+            return
         await asyncio.sleep(0.005)  # accepts the connections that have just been redirected
         direct = {c: self._caller.fault_on(c.destination) for c in self._direct()}
         if queued := [c for c, fault in direct.items() if fault and fault.action in {"hang", "delay"}]:
             self._set_rules(faults, queued, everything=settings["all"])
         # Only the proxy can answer with a status, so such a client has to connect again.
-        self.network.shut_down([c for c, f in direct.items() if settings["close"] or (f and f.action == "status")])
-        self._settings = settings
+        self._closed = [c for c, f in direct.items() if settings["close"] or (f and f.action == "status")]
+        self.network.shut_down(self._closed)
 
     def stop_intercepting(self) -> None:
         self._set_rules([], [], everything=False)
@@ -109,10 +113,11 @@ class Pod:
             self._proxied -= ports
 
     def report(self) -> dict[str, Any]:
-        """Returns the open connections, the calls that are waiting, and those that ended since the last report."""
+        """Returns the connections that are or were open, the waiting calls, and those that ended since last time."""
         self._count_refusals()
         calls, self._caller.calls = self._caller.calls, [call for call in self._caller.calls if not call.outcome]
-        connections = self.network.open_connections() if self._settings.get("all") else []
+        is_watching = self._settings["all"] and not self._settings["close"]
+        connections, self._closed = self.network.open_connections() if is_watching else self._closed, []
         return {"calls": list(map(asdict, calls)), "open": sorted({c.destination for c in connections})}
 
 

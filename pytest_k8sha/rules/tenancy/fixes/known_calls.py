@@ -26,19 +26,23 @@ def _pods(cluster: Cluster, namespace: str, selector: Mapping[str, str] | None) 
             yield Pod.of(obj, Namespace(namespace))
 
 
-def allow_rules(cluster: Cluster, edge: Edge) -> list[tuple[Object, Object]]:
-    """Returns the pods that an edge leads to with the ingress rule for it, unless a policy blocks the edge today."""
+def allow_rules(cluster: Cluster, edge: Edge) -> list[tuple[Object, Object]] | None:
+    """Returns the pods that an edge leads to with the ingress rule for it, unless a policy blocks the edge today. None
+    if the caller's labels or the port are unknown, so that a rule would admit too much."""
     (kind, home, name), (_, namespace, target) = parts_of(edge.caller), parts_of(edge.target)
     current, today = cluster.snapshot.current, Rules.of(cluster, namespace).policies
     spec: Object = next((s["spec"] for s in current("v1", "Service", namespace) if name_of(s) == target), {})
     labels = labels_of((pod_specs.read(cluster, home) or {}).get(f"{kind} {name}", {}))
     caller = Pod(name, Namespace.of(cluster.snapshot.namespace(home)), "", labels)
     ports, pods = [], list(_pods(cluster, namespace, spec.get("selector")))
-    for port in (p for p in spec.get("ports") or [{"port": 0}] if edge.port in {0, p["port"], p.get("targetPort")}):
+    called = [p for p in spec.get("ports") or () if edge.port in {0, p["port"], p.get("targetPort")}]
+    if pods and not (labels and (called or edge.port)):
+        return None
+    for port in called or [{"port": edge.port}]:
         protocol, to = port.get("protocol", "TCP"), port.get("targetPort", port["port"])
         ends = [(pod, number) for pod in pods for number in (pod.number(to, protocol) if isinstance(to, str) else [to])]
         if any(evaluate.judge(today, "Ingress", caller, pod, protocol, number).allowed for pod, number in ends):
-            ports.append({"protocol": protocol, "port": to} if to else {"protocol": protocol})
+            ports.append({"protocol": protocol, "port": to})
     workloads = current("apps/v1", kind, home) if kind in pod_specs.CONTROLLERS["apps/v1"] else []
     selector = next((obj["spec"]["selector"] for obj in workloads if name_of(obj) == name), {"matchLabels": labels})
     peer = {"namespaceSelector": {"matchLabels": {policy.NAME_LABEL: home}}, "podSelector": selector}

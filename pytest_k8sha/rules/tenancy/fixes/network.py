@@ -57,7 +57,10 @@ def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Iso
     calls = [e for e in dependencies.edges if parts_of(e.target)[1] in closed and parts_of(e.caller)[1] in foreign]
     if any(edge.source == "route" for edge in calls):  # its controller is unknown
         return None
-    rules = [(edge, *rule) for edge in calls for rule in known_calls.allow_rules(cluster, edge)]
+    by_edge = {edge: known_calls.allow_rules(cluster, edge) for edge in calls}
+    if None in by_edge.values():
+        return None
+    rules = [(edge, *rule) for edge, needed in by_edge.items() for rule in needed or ()]
     allowing: dict[str, dict[str, Any]] = {}
     for edge, pods, rule in rules:
         _, namespace, service = parts_of(edge.target)

@@ -114,6 +114,15 @@ def test_no_part_of_a_credential_becomes_a_host_or_a_port(text: str, password: s
     assert targets(*workloads) <= {"shop/db:5432"}
 
 
+def test_a_password_under_a_name_like_that_of_a_host_is_no_host() -> None:
+    passwords = {
+        "PROXY_PASS": "hunter.de",
+        "DB_PASSWORD_SERVER1": "hunter.de",
+        "CACHE": "redis://redis,password=x,hunter.de",
+    }
+    assert targets(deployment("shop/a", passwords)) == {"shop/redis:6379"}
+
+
 def test_variables_come_from_config_maps_and_from_each_other() -> None:
     api = deployment("shop/api", {"NAME": "mongo"}, args=["--cache", "$(APP_CACHE):6379"])
     container = api["spec"]["template"]["spec"]["containers"][0]

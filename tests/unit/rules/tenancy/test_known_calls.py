@@ -39,7 +39,13 @@ def test_the_rule_has_the_target_port_of_the_call_or_else_all_of_the_service() -
     api = deployment("pay/api"), service("pay/api", 80, 90)
     unknown = Edge(CALL.caller, CALL.target, 0, "environment")
     assert (ports(*api), ports(*api, edge=unknown)) == ([10080], [10080, 10090])
-    assert ports(api[0], service("pay/api", clusterIP="None"), edge=unknown) == [None]
+    assert ports(api[0], service("pay/api", clusterIP="None")) == [80]
+
+
+def test_there_is_no_rule_for_an_unknown_port_or_an_unknown_caller() -> None:
+    cluster = cluster_of(deployment("shop/web"), deployment("pay/api"), service("pay/api", clusterIP="None"))
+    assert known_calls.allow_rules(cluster, Edge(CALL.caller, CALL.target, 0, "environment")) is None
+    assert known_calls.allow_rules(cluster, Edge("Rollout shop/cart", CALL.target, 80, "environment")) is None
 
 
 def test_a_named_target_port_keeps_its_name() -> None:
