@@ -60,7 +60,7 @@ class ProxiedTest:
             proxy.sync()
             connected = {dependency.caller for dependency in proxy.open}
             # A client may fail once on a connection that was closed, and some never connect again.
-            if proxy.intercepted - intercepted or (run.failed and connected):
+            if proxy.intercepted - intercepted or connected:
                 run = self.run(())
             if run.failed and connected:
                 self.restart(connected)
