@@ -8,6 +8,7 @@ from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, name_of, owner_of
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
@@ -70,6 +71,7 @@ class Drain:
             for replica, pod in pods.items()
             if pod.node == node and not replica.belongs_to_node and replica not in self._state.missing
         }
+        settled = clock.Deadline(TIMEOUT)
         while remaining:
             self._placement.delete([replica for replica in remaining if not self._budgets[replica]])
             protected = [replica for replica in remaining if self._budgets[replica]]
@@ -77,6 +79,11 @@ class Drain:
             current = {name: self._counted(budget) for name, budget in selecting.items()}
             refused = [replica for replica in protected if not self._evict(replica)]
             if len(refused) == len(remaining):
+                # The status may have been read before the controller saw an earlier deletion of pods.
+                single = [current[subject(self._budgets[r][0])] for r in refused if not self._budgets[r][1:]]
+                if any(budget["status"].get("disruptionsAllowed") for budget in single) and not settled.passed:
+                    clock.pause(0.05)
+                    continue
                 blockers = {r: self._blocker(r, node, current[subject(self._budgets[r][0])]) for r in refused}
                 handled = [replica for replica in refused if blockers[replica].handled][:1]
                 for blocker in (blockers[replica] for replica in handled or refused):

@@ -16,6 +16,7 @@ from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif import findings, verdicts
+from pytest_k8sha.whatif.drains import Drain
 from pytest_k8sha.whatif.outcomes import Scenario
 from pytest_k8sha.whatif.sweep import Sweep, rehearse
 
@@ -313,6 +314,13 @@ def test_guard_pods_let_a_drain_take_one_node_at_a_time(sweep):
     upgrade, drain = (run(sweep, action, "pool", "openshift-guarded") for action in ("upgrade", "drain"))
     assert (upgrade.effects, upgrade.blockers) == ({}, [])
     assert [(b.node, b.cause.code) for b in drain.blockers] == [("openshift-guarded-1", "replacement-not-ready")]
+
+
+def test_a_refusal_that_the_budget_does_not_explain_blocks_no_drain(sweep, monkeypatch):
+    """The first eviction meets a status that the controller has not finished updating."""
+    evict, refusals = Drain._evict, [False]
+    monkeypatch.setattr(Drain, "_evict", lambda *arguments: refusals.pop() if refusals else evict(*arguments))
+    assert run(sweep, "upgrade", "pool", "openshift-guarded").blockers == []
 
 
 def test_a_pod_named_guard_outside_openshift_is_lost_with_its_node(sweep):
