@@ -10,7 +10,7 @@ import inspect
 import runpy
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
@@ -130,6 +130,7 @@ def run(
         verdicts.add(verdict)
         of_test = judge_of(request.node)
         of_test.timelines.extend(judge.timelines)
+        of_test.measures.extend(replace(one, name=f"{spec.id} {one.name}") for one in judge.measures if one.outage)
         if verdict is Verdict.NOT_EVALUATED and error is None and spec.id in optional:
             judge.table("checks that do not apply", [{"check": spec.id, "reason": reason}])
             verdict = Verdict.PASSED

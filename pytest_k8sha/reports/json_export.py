@@ -153,7 +153,7 @@ def _result(result: Result) -> dict[str, Any]:
     data["namespaces"], data["teams"] = list(result.namespaces), list(result.teams)
     data["findings"] = [finding.as_dict() for finding in result.findings]
     data["measures"] = {
-        measure.name: {k: v for k, v in vars(measure).items() if k != "name" and v is not None}
+        measure.name: {k: v for k, v in vars(measure).items() if k != "name" and v is not None and v is not False}
         for measure in result.measures
     }
     data["history"] = [{**vars(earlier), "verdict": str(earlier.verdict)} for earlier in result.history]

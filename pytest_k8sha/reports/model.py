@@ -82,6 +82,7 @@ class Measure:
     unit: Words = ""
     lo: Annotated[int | float | str | None, Else(None)] = None
     hi: Annotated[int | float | str | None, Else(None)] = None
+    outage: Annotated[bool, Else(False)] = False  # noqa: FBT003
 
 
 def _measures(items: dict[str, Any]) -> tuple[Measure, ...]:

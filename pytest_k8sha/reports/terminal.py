@@ -7,6 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -34,6 +35,7 @@ ENTRIES = 10
 """The most entries of the to-do list that are shown."""
 CLUSTERS = 3
 ADD_ONS = 8
+OUTAGES = 20
 COMMAND_ROWS = 3
 """A fix whose commands take more rows is not printed."""
 
@@ -89,7 +91,7 @@ class Overview:
         closing = [Part([(_ESSENTIAL - 1, [cut(line, 2)]), (_EXPLANATIONS, [cut(line, 4)])]) for line in self.closing]
         is_whatif = answer.is_whole_run(self.model)  # its list has the inconclusive findings
         caveats = self.caveats(inconclusive_rows=1 if is_whatif else 3)
-        rest = [*caveats, *self._changes(), *self._exceptions(), *self._notes(), *closing]
+        rest = [*self._outages(), *caveats, *self._changes(), *self._exceptions(), *self._notes(), *closing]
         gap = [Part([(_EXPLANATIONS, [""])])] if rest else []
         if is_whatif:
             return fit([_status(f"{headline(self.model).text}."), *self._answers(), *rest], limit)
@@ -117,7 +119,16 @@ class Overview:
         answers = [
             line for part in answer_text.parts(self.model, _ESSENTIAL, self.arguments) for line in part.versions[-1][1]
         ]
-        return [*map(one_line, outcome), *answers, *entries, "", *gaps.details(self.model), *rest]
+        return [*map(one_line, outcome), *answers, *entries, "", *outages(self.model), *gaps.details(self.model), *rest]
+
+    def _outages(self) -> Iterator[Part]:
+        lines, versions = outages(self.model), []
+        for priority, count in ((_TITLES, 1), (_OTHER_FIXES, OUTAGES)):
+            more = (
+                [f"  and {len(lines) - count - 1:,} more in the report"] if lines[count + 2 :] else lines[count + 1 :]
+            )
+            versions.append((priority, [*lines[: count + 1], *more]))
+        yield Part(versions if lines else [])
 
     def _answers(self) -> Iterator[Part]:
         yield from answer_text.parts(self.model, _TOP_FIXES, self.arguments)
@@ -316,6 +327,18 @@ class Overview:
         if notes := [note for note in self.model.notes if note != self.model.filter_notice]:
             rest = f" (and {len(notes) - 1} more in the report)" if notes[1:] else ""
             yield _status(f"note: {notes[0]}", 4, suffix=rest)
+
+
+def outages(model: ReportModel) -> list[str]:
+    """Returns a heading and a line for each measured outage, the longest first. Returns nothing if there is none."""
+    lines, is_fleet = [], sum(bool(cluster.name) for cluster in model.clusters) > 1
+    for result in model.results:
+        for measure in (measure for measure in result.measures if measure.outage):
+            lo, hi = (bound if isinstance(bound, (int, float)) else inf for bound in (measure.lo or 0, measure.value))
+            seconds = f"{lo:.1f} to {hi:.1f} s" if hi < inf else f"{lo:.1f} s or more"
+            where = " ".join(filter(None, [result.cluster * is_fleet, result.check, measure.name]))
+            lines.append((-hi, "  " + cut(f"{seconds}: {where}", 2)))
+    return ["measured outages, longest first:", *(line for _, line in sorted(lines))] if lines else []
 
 
 def _rehearsals(items: Sequence[TodoItem]) -> str:

@@ -28,9 +28,10 @@ class Measure:
     unit: str
     lo: float | None = None
     hi: float | None = None
+    outage: bool = False
 
     def as_dict(self) -> dict[str, Any]:
-        return {k: v for k, v in vars(self).items() if v is not None and k != "name"}
+        return {k: v for k, v in vars(self).items() if v is not None and v is not False and k != "name"}
 
 
 @dataclass
@@ -103,9 +104,18 @@ class Judge:
             self.unsure(CONTROL, f"{reason}; remedy: {remedy}" if remedy else reason)
         return condition
 
-    def measure(self, name: str, value: float, unit: str, lo: float | None = None, hi: float | None = None) -> None:
-        """Records a measured value for the report."""
-        self.measures.append(Measure(name, value, unit, lo, hi))
+    def measure(
+        self,
+        name: str,
+        value: float,
+        unit: str,
+        lo: float | None = None,
+        hi: float | None = None,
+        *,
+        outage: bool = False,
+    ) -> None:
+        """Records a measured value for the report. An ``outage``, in seconds, is also shown in the terminal."""
+        self.measures.append(Measure(name, value, unit, lo, hi, outage))
 
     def table(self, name: str, rows: Sequence[Mapping[str, Any]]) -> None:
         """Stores a table for the record and the report: flat rows of plain values, all with the same keys."""

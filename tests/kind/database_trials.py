@@ -27,6 +27,7 @@ from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.availability import database_leader_loss, database_replicas, database_replication
+from tests import porcupine
 from tests.kind import kind_clusters, serving_rig
 
 CHECKS = {
@@ -105,6 +106,14 @@ class Trials:
         unsure = {"inconclusive" for finding in findings if finding.verdict is Verdict.INCONCLUSIVE}
         return unsure | {finding.code for finding in findings if finding.verdict is Verdict.FAILED}
 
+    def outages(self, check: str, namespace: str) -> list[str]:
+        """Returns the endpoints whose outage was measured."""
+        self.findings(check, namespace)
+        names = [one.name for one in self.judges[check].measures if one.outage and f" {namespace}/" in one.name]
+        return sorted(
+            {name.partition(" through ")[2] for name in names} - {""}, key=lambda name: name.replace(":", " ")
+        )
+
     def _run(self, check: str) -> None:
         judge, started = self.judges.setdefault(check, Judge(rule=check)), clock.now()
         arguments = {
@@ -114,7 +123,8 @@ class Trials:
             "private_folder": self.folder,
             "judge": judge,
         }
-        CHECKS[check](**{name: arguments[name] for name in signature(CHECKS[check]).parameters})
+        with porcupine.judging_recorded_histories():
+            CHECKS[check](**{name: arguments[name] for name in signature(CHECKS[check]).parameters})
         figure(f"{check} took {clock.now() - started:.0f} s")
         for row in judge.tables.get(TABLE, []):
             figure(" | ".join(map(str, row.values())))

@@ -11,10 +11,12 @@ from functools import partial
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.disaster_recovery.databases.engine import Login
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.rules.judge import Judge
@@ -32,6 +34,9 @@ from tests.kind.stateful_rig import MUTANTS, assert_detected, leftover_tables
 from tests.matrix import Matrix
 
 PATRONI, STREAMING = database_trials.good("pg-patroni", "good"), database_trials.good("pg-streaming", "streaming")
+PATRONI.overlay = manifests.load([SYSTEM.fixtures / "pools.yaml"])
+
+ENDPOINTS = ["Service orders:5432", "Service orders-haproxy:5000", "Service orders-pgbouncer:5432"]
 
 NEEDS_FAILOVER = {"AVL-DBS-003", "AVL-DBS-008", "AVL-DBS-009", "AVL-DBS-010", "AVL-DBS-011"}
 
@@ -48,7 +53,8 @@ ORDER = sorted(CHECKS, key=lambda check: check == "AVL-DBS-002")
 def running(
     cluster: Cluster, setups: Sequence[Mutant], image: str, folders: pytest.TempPathFactory
 ) -> Iterator[Trials]:
-    with database_trials.running(cluster, SYSTEM.fixtures, setups, {"postgres": image}, folders.mktemp("pg")) as trials:
+    images = {"postgres": image, "pools": database_trials.image("pools")}
+    with database_trials.running(cluster, SYSTEM.fixtures, setups, images, folders.mktemp("pg")) as trials:
         yield trials
 
 
@@ -109,6 +115,30 @@ class TestFaults:
     @pytest.mark.parametrize("mutant", LOSING, ids=lambda mutant: mutant.name)
     def test_the_findings_name_the_setting(self, mutant: Mutant, trials: Trials) -> None:
         assert_detected(trials, mutant)
+
+    @pytest.mark.parametrize("check", sorted(NEEDS_FAILOVER | {"AVL-DBS-002"}))
+    def test_the_outage_is_measured_through_the_service_and_each_pool(self, check: str, trials: Trials) -> None:
+        """Patroni keeps a primary that has lost only its replicas, where the clients run."""
+        outages = trials.outages(check, str(PATRONI.name))
+        assert outages in ([[], ENDPOINTS] if check == "AVL-DBS-009" else [ENDPOINTS])
+
+    def test_without_the_superuser_the_clients_use_a_temporary_role(self, trials: Trials) -> None:
+        """The Unix socket needs no password here, so only the logins over the network fail."""
+        found = database(trials, PATRONI)
+        found.login = Login(password_env="PATH")
+
+        def roles() -> list[tuple[str, ...]]:
+            with found.sql(primary_of(found)) as sql:
+                return sql(
+                    "SELECT rolsuper, rolvaliduntil < now() + interval '1 day' FROM pg_roles WHERE rolname ~ '^k8sha'"
+                )
+
+        writes = ConcurrentWrites(found, trials.folder, as_application=True)
+        with writes:
+            assert ([client.endpoint.name for client in writes.clients], writes.unusable) == (ENDPOINTS, {})
+            assert roles() == [("f", "t")] * len(ENDPOINTS)
+        writes.drop_tables()
+        assert roles() == []
 
     def test_both_are_found_and_can_restore_dumps(self, trials: Trials) -> None:
         """One by its labels, the other by its processes."""

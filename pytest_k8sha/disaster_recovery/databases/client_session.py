@@ -19,6 +19,9 @@ CONNECT_TIMEOUT = 30.0
 """Seconds to open a session, regardless of the statement timeout: a busy node is slow to start a process in a
 container. The client itself should give up sooner on a server that does not respond."""
 
+ENDPOINT_TIMEOUT = 10.0
+"""The same for a session with a Service or a pool. It is part of the outage that the session measures."""
+
 RECONNECT_DELAY = 1.0
 """Seconds between attempts to open a session. Each attempt costs the API server a connection."""
 
@@ -40,6 +43,8 @@ class ClientSession(ABC):
     """The client's name, for the message about an image without it."""
     ping: ClassVar[str]
     """A statement that succeeds once the client is logged in."""
+    is_remote = False
+    """Whether the client connects to a Service or a pool. It then reconnects after a timeout, as applications do."""
 
     def __init__(
         self, client: Client, pod: str, namespace: str, command: Sequence[str], *, container: str, timeout: float
@@ -65,8 +70,9 @@ class ClientSession(ABC):
         try:
             rows = self._execute(session, statement, self._timeout)
         except (RequestError, Inconclusive) as error:
-            # Stay connected after a timeout, as connection pools do: a frozen server may resume and respond.
-            if not (isinstance(error, TransportError) and error.kind == "timeout") or self._inactivity.passed:
+            # Stay connected to a member after a timeout, as connection pools do: it may resume and respond.
+            is_timeout = isinstance(error, TransportError) and error.kind == "timeout"
+            if self.is_remote or not is_timeout or self._inactivity.passed:
                 self.close()
             raise Inconclusive(f"{self} returned no definite result: {error}") from error
         self._inactivity = clock.Deadline(INACTIVITY_TIMEOUT)
@@ -101,7 +107,9 @@ class ClientSession(ABC):
         try:
             target = self._client, self._pod, self._namespace, self._command
             session = ExecSession(*target, container=self._container, timeout=self._timeout)
-            self._execute(session, self.ping, max(CONNECT_TIMEOUT, self._timeout))
+            self._execute(
+                session, self.ping, ENDPOINT_TIMEOUT if self.is_remote else max(CONNECT_TIMEOUT, self._timeout)
+            )
         except (RequestError, Inconclusive, SqlRefused) as error:
             if session is not None:
                 session.close()

@@ -4,7 +4,7 @@ leader."""
 from __future__ import annotations
 
 from bisect import bisect
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from functools import partial
@@ -13,19 +13,23 @@ from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
+from pytest_k8sha.disaster_recovery.databases.clients import EndpointClient, PrimaryReader, client_pod
 from pytest_k8sha.disaster_recovery.databases.operators import await_primary, primary_of, read_table
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.read_anomalies import History, Read, as_bits
 from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, find_split_brain, taken
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 
 if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
     from pytest_k8sha.faults.probes.loss import Loss
 
@@ -57,11 +61,11 @@ class Overlap:
 
 @dataclass
 class MemberWrites:
-    """The writes to one member. ``place`` is the table, and ``seat`` the connection."""
+    """The writes to one member. ``place`` is the table, and ``seat`` the connection. An endpoint has none."""
 
     name: str
     place: str
-    seat: Connection
+    seat: Connection | None
     ledger: Ledger
 
     def attempts(self) -> list[Attempt]:
@@ -69,7 +73,7 @@ class MemberWrites:
         return [attempt for attempt in list(self.ledger.attempts.values()) if attempt.settled is not None]
 
     def taken(self) -> list[AcknowledgedWrite]:
-        return taken(self.attempts(), lambda _: self.name, self.seat.term)
+        return taken(self.attempts(), lambda _: self.name, self.seat.term if self.seat else lambda _: "")
 
     def periods(self) -> list[list[AcknowledgedWrite]]:
         """Returns the acknowledged writes, split wherever the member refused one."""
@@ -82,7 +86,7 @@ class ConcurrentWrites:
     """Writes to one database during a ``with`` block. Raises the errors of `Database.temporary_tables`.
 
     ``folder`` is a private folder for the ledgers. After the block, `lost` returns the lost writes, and `drop_tables`
-    drops the tables.
+    drops the tables. With ``as_application``, it also writes through the database's endpoints, and records reads.
     """
 
     system: Database
@@ -90,7 +94,13 @@ class ConcurrentWrites:
     leader: str = ""
     """The leader when the writes began."""
     members: list[MemberWrites] = field(default_factory=list)
+    as_application: bool = False
     multi_primary: bool = field(default=False, init=False)
+    clients: list[EndpointClient] = field(default_factory=list, init=False)
+    unusable: dict[str, tuple[str, bool]] = field(default_factory=dict, init=False)
+    """For each endpoint without a client: the reason, and whether the plan names it."""
+    reader: PrimaryReader | None = field(default=None, init=False)
+    _final_reads: dict[str, Read] = field(default_factory=dict, init=False, repr=False)
     _tables: ExitStack = field(default_factory=ExitStack, init=False, repr=False, compare=False)
 
     def __enter__(self) -> Self:
@@ -103,18 +113,56 @@ class ConcurrentWrites:
                 if setting := status.writable_replica:
                     raise Inconclusive(f"test writes would make the replica {member} diverge: {setting}")
         names, token = self.system.members(), nonce("k8sha").replace("-", "_")
-        tables = [f"{token}_{number}" for number in range(len(names))]
+        database = self.system if self.as_application and isinstance(self.system, PodDatabase) else None
+        endpoints = database.endpoints() if database else []
+        tables = [f"{token}_{number}" for number in range(len(names) + len(endpoints))]
         self._tables.enter_context(self.system.temporary_tables(tables))
         with Measurement() as measurement:
-            for name, table in zip(names, tables, strict=True):
+            for name, table in zip(names, tables, strict=False):
                 connection = self.system.connect(name, table)
                 measurement.callback(connection.close)
                 ledger = Ledger.open(self.folder / f"{table}.jsonl")
                 self.members.append(MemberWrites(name, table, connection, ledger))
                 # One thread: a connection is not thread-safe, and a hung member blocks only its own writer.
                 measurement.add_ledger(ledger, connection, rate=RATE, threads=1)
+            if database:
+                for endpoint, table in zip(endpoints, tables[len(names) :], strict=True):
+                    self._add_client(measurement, database, endpoint, table)
+                self.reader = measurement.enter_context(PrimaryReader(database, self.leader, self._written_tables))
             self._stack = measurement.pop_all()
         return self
+
+    def _add_client(self, stack: Measurement, database: PodDatabase, endpoint: Endpoint, table: str) -> None:
+        pod, is_named = client_pod(database, self.leader), database.named_endpoints is not None
+        if not pod:
+            self.unusable[endpoint.name] = "the client runs in a replica's container, and there is no replica", False
+            return
+        ledger = stack.enter_context(closing(Ledger.open(self.folder / f"{table}.jsonl")))
+        client = EndpointClient(database, endpoint, pod, table, ledger)
+        try:
+            client.connect(self.leader)
+        except K8shaError as error:
+            self.unusable[endpoint.name] = f"a client in {pod} could not use it before the fault: {error}", is_named
+        else:
+            self.clients.append(stack.enter_context(client))
+
+    def writes_of(self, client: EndpointClient) -> MemberWrites:
+        return MemberWrites(client.endpoint.name, client.table, None, client.ledger)
+
+    def _writers(self) -> list[MemberWrites]:
+        """Returns the members and endpoints that have acknowledged a write."""
+        return [one for one in (*self.members, *map(self.writes_of, self.clients)) if one.taken()]
+
+    def _written_tables(self) -> list[str]:
+        return [writer.place for writer in self._writers()]
+
+    def histories(self) -> list[History]:
+        """Returns the writes and reads of each table. Call `lost` first, which adds the final reads."""
+        reads = {table: [read] for table, read in self._final_reads.items()}
+        recorded = [*(self.reader.reads.items() if self.reader else ()), *((c.table, c.reads) for c in self.clients)]
+        for table, more in recorded:
+            reads.setdefault(table, []).extend(more)
+        return [History(w.name, list(w.ledger.attempts.values()), reads.get(w.place, [])) for w in self._writers()]
 
     def __exit__(self, *details: Any) -> None:  # noqa: PYI036 - passed on to a typed method
         self._stack.__exit__(*details)
@@ -143,11 +191,12 @@ class ConcurrentWrites:
         eventually(writes_accepted, what=f"writes to {self.system} are accepted", timeout=within)
 
     def await_answers(self, since: float, within: float) -> None:
-        """Waits until every member has responded to a write sent after ``since``, and one has acknowledged such a
-        write. Gives up without an error after ``within`` seconds."""
+        """Waits until every member has responded to a write sent after ``since``, and one member and every endpoint
+        has acknowledged such a write. Gives up without an error after ``within`` seconds."""
 
         def all_answered() -> bool:
             acknowledged = any(write.invoked > since for write in self.taken())
+            acknowledged = acknowledged and all(client.has_written(since) for client in self.clients)
             return acknowledged and all(
                 any(a.invoked > since and _answered(a) for a in member.attempts()) for member in self.members
             )
@@ -185,18 +234,19 @@ class ConcurrentWrites:
         attempts = self._original_leader.attempts()
         return any(a.outcome is not Outcome.OK and start < (a.settled or 0.0) <= end for a in attempts)
 
-    def halt(self, since: float) -> Interval | None:
-        """Returns the longest write outage after ``since``, between two acknowledged writes. Returns None if no write
-        was acknowledged after ``since``.
+    def halt(self, since: float, writers: Sequence[MemberWrites] = ()) -> Interval | None:
+        """Returns the longest write outage of ``writers``, by default the members, between two acknowledged writes.
+        Returns None if no write was acknowledged after ``since``.
 
         The outage began no later than the first failure on the old leader, and ended no earlier than the last rejection
         by the new one. An outage that lasted until the writes stopped has no upper bound.
         """
-        writes = self.taken()
+        writers = writers or self.members
+        writes = sorted((write for writer in writers for write in writer.taken()), key=lambda write: write.settled)
         if not (pairs := [(a, b) for a, b in pairwise(writes) if b.settled > since]):
             return None
         before, after = max(pairs, key=lambda pair: pair[1].settled - pair[0].invoked)
-        failures = {m.name: [a for a in m.attempts() if a.outcome is not Outcome.OK] for m in self.members}
+        failures = {m.name: [a for a in m.attempts() if a.outcome is not Outcome.OK] for m in writers}
         failed = [a.settled or 0.0 for a in failures[before.member] if a.invoked > before.invoked]
         refused = [a.invoked for a in failures[after.member] if a.invoked < after.invoked]
         longest = after.settled - before.invoked
@@ -207,14 +257,17 @@ class ConcurrentWrites:
         return Interval(min(max(0.0, lower_bound), longest), longest)
 
     def lost(self, inject: Interval) -> dict[str, Loss]:
-        """Returns the loss among the writes that each member acknowledged, by member. Omits members that acknowledged
-        none.
+        """Returns the loss among the writes that each member or endpoint acknowledged, by name. Omits those that
+        acknowledged none.
 
         Raises `Inconclusive` if no write was acknowledged at all, and the errors of `read_table`.
         """
-        read = self._reader()
-        writers = (member for member in self.members if member.taken())
-        losses = {member.name: member.ledger.compare(read(member.place), inject=inject) for member in writers}
+        read, losses = self._reader(), {}
+        for writer in self._writers():
+            invoked, records = clock.now(), read(writer.place)
+            values = as_bits(record.seq for record in records)
+            self._final_reads[writer.place] = Read("the final read", invoked, clock.now(), values)
+            losses[writer.name] = writer.ledger.compare(records, inject=inject)
         if not losses:
             raise Inconclusive(f"{self.system} acknowledged no write, so none can be lost")
         return losses

@@ -199,6 +199,8 @@ def _databases(
             rpo=entry.rpo if entry else 0.0,
             wait_for_replicas=entry.wait_for_replicas if entry else 0,
             in_plan=entry is not None,
+            named_endpoints=entry.endpoints if entry else None,
+            prevents=frozenset(entry.prevents if entry else ()),
             delayed=frozenset(name_of(server.pod) for server in group if server.status and server.status.delayed),
         )
         databases.append(database)

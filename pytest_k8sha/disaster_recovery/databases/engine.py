@@ -29,14 +29,17 @@ class Login:
     password_env: str = ""
     password_file: str = ""
     port: int = 0
+    host: str = ""
+    """The address to connect to, instead of the server in the container. Only engines with `Engine.proxies` get one."""
 
     def shell(self, script: str, *arguments: str) -> list[str]:
         """Returns the command that runs a script in the container, with ``arguments`` as ``$1`` and so on.
 
-        The script can read ``$login_user``, ``$login_password`` and ``$login_port``, which may be empty. Its function
-        ``first_of NAME...`` prints the first of these environment variables that is set, or the file ``NAME_FILE``.
+        The script can read ``$login_user``, ``$login_password``, ``$login_port`` and ``$login_host``, which may be
+        empty. Its function ``first_of NAME...`` prints the first of these environment variables that is set, or the
+        file ``NAME_FILE``.
         """
-        login = [self.user, self.password_env, self.password_file, str(self.port or "")]
+        login = [self.user, self.password_env, self.password_file, str(self.port or ""), self.host]
         return ["sh", "-c", _LOGIN + script, "k8sha", *login, *arguments]
 
 
@@ -91,6 +94,9 @@ class Replication:
     loss_remedy: str = ""
     replaced_if_partitioned: bool = False
     """Whether a primary that is partitioned from the other members and the voters is always meant to be replaced."""
+    prevents: frozenset[str] = frozenset()
+    """Which of ``stale-read``, ``value-vanished`` and ``own-write-missing`` the product's documentation rules out with
+    these settings."""
 
 
 class Session(Protocol):
@@ -99,6 +105,9 @@ class Session(Protocol):
     Every method raises `pytest_k8sha.faults.probes.stores.SqlRefused` if it certainly changed nothing, which includes a
     failed connection, and another `K8shaError` if the result is unknown. A table is whatever holds a list of records.
     Its name has only lower-case letters, digits and underscores.
+
+    A session may also have ``numbers(table)``, which returns only the numbers of the records, with the server's default
+    consistency. The trials call it several times a second, and otherwise `read`.
     """
 
     def status(self) -> Status: ...
@@ -154,6 +163,11 @@ class Engine:
     is_voter: Callable[[Object, Status | None], bool] | None = None
     """Whether a container's spec shows that its server holds no data, where the server does not say so itself. The
     status is None if it could not be asked."""
+    proxies: str = ""
+    """A regular expression for the images and container names of its pools and proxies. Set it only if the sessions
+    connect to `Login.host`: the trials then also write through Services and pools."""
+    proxy_ports: frozenset[int] = frozenset()
+    """The ports on which those usually accept writes, besides ``port``."""
 
 
 DATABASE_ENGINES: ExtensionPoint[Engine] = ExtensionPoint("DatabaseSystem.engines", Engine)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from operator import not_
 from typing import TYPE_CHECKING
 
@@ -35,7 +35,7 @@ REJOIN_TIMEOUT = 180.0
 """The minimum seconds that a failed member gets to rejoin, and to be a synchronous replica again if there was one. It
 may have to copy all data, however short the failover objective is."""
 
-LOCK_MARGIN = REJOIN_TIMEOUT + 240.0
+LOCK_MARGIN = REJOIN_TIMEOUT + 270.0
 """Seconds that the check may take in addition to the time allowed for the failovers."""
 
 RESPONSE_TIMEOUT = 60.0
@@ -51,6 +51,10 @@ MANAGER_TIMEOUT = 20.0
 OVERLAP_WATCH = 5.0
 """Seconds that a partition lasts after another member has taken over, to see whether the old primary still writes."""
 
+ENDPOINT_GRACE = 30.0
+"""Seconds that a fault lasts beyond the objective while an endpoint accepts no write. They cover the client's own
+timeouts."""
+
 MAX_PARTITION = 600.0
 """The longest that a partition is held to outlast a database's own failure detection."""
 
@@ -58,11 +62,15 @@ MAX_PARTITION = 600.0
 @dataclass(frozen=True)
 class FailoverRemedies:
     """The remedies for a database product, whose name in reports is ``engine``: for a write ``outage`` that lasts too
-    long, and for ``data_loss`` or split brain."""
+    long, for ``data_loss`` or split brain, and for a ``proxy`` that does not follow a failover."""
 
     engine: str
     outage: str = "run two members or more, and let an operator promote one automatically"
     data_loss: str = "replicate each write before it is acknowledged"
+    proxy: str = (
+        "let the proxy check every few seconds which member is the primary, and close its connections to the others; "
+        "in HAProxy, add `inter 2s fall 2 on-marked-down shutdown-sessions` to each server that has such a check"
+    )
 
 
 FAILOVER_REMEDIES: ExtensionPoint[FailoverRemedies] = ExtensionPoint("DatabaseSystem.remedies", FailoverRemedies)
@@ -89,6 +97,8 @@ class Case:
     """What was wrong with each write Service during a partition, after another member had taken over."""
     failover_problem: str = ""
     """Why a failover may have been impossible when the fault was injected."""
+    endpoints_down: list[str] = field(default_factory=list)
+    """The endpoints that accepted no write until the fault was undone, although the database did."""
 
     def __str__(self) -> str:
         return str(self.system)
@@ -98,13 +108,25 @@ class Case:
         return f"{self.writing.leader} {faults.DESCRIPTIONS[self.action]}"
 
     @property
+    def required(self) -> frozenset[str]:
+        """The anomalies in reads that the plan rules out."""
+        return self.system.prevents if isinstance(self.system, PodDatabase) else frozenset()
+
+    @property
+    def clients_can_write(self) -> bool:
+        """Whether a member that the clients can reach accepted writes during the fault. They run beside a replica, so a
+        partition from the replicas separates them from the old primary."""
+        separated = self.action in faults.PARTITIONS - {faults.FROM_API}
+        return self.resumed is not None and not (separated and self.resumed.member == self.writing.leader)
+
+    @property
     def remedies(self) -> FailoverRemedies:
         matching = (remedies for remedies in FAILOVER_REMEDIES if str(self).startswith(f"{remedies.engine} "))
         general, replication = next(matching, FailoverRemedies("")), self.replication
         if replication is None:
             return general
         outage, data_loss = replication.outage_remedy or general.outage, replication.loss_remedy or general.data_loss
-        return FailoverRemedies(general.engine, outage, data_loss)
+        return replace(general, outage=outage, data_loss=data_loss)
 
     def order(self, threshold: TrialThreshold) -> ExperimentSpec:
         return faults.container_fault(self.system, self.writing.leader, self.action, _rejoin_timeout(threshold))
@@ -190,6 +212,7 @@ def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: Clu
                 case.inject = Interval(injected[0].lo, verified)  # the evictions follow the cordon
             try:
                 _hold(case, threshold, verified)
+                _await_endpoints(case, verified + threshold.within + ENDPOINT_GRACE)
             finally:
                 case.effective = Interval(verified, clock.now())
     except K8shaError as error:
@@ -216,6 +239,19 @@ def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
     replaced = resumed is not None and resumed.member != case.writing.leader and not case.writing.multi_primary
     if resumed and replaced and isinstance(database, PodDatabase):
         case.services = await_write_services(database, lambda: [resumed.member])
+
+
+def _await_endpoints(case: Case, deadline: float) -> None:
+    """Undoing the fault would repair an endpoint that still waits for the old primary."""
+
+    def down() -> list[str]:
+        since = case.resumed.invoked if case.resumed else 0.0
+        return [client.endpoint.name for client in case.writing.clients if not client.has_written(since)]
+
+    if case.clients_can_write:
+        timeout = max(deadline - clock.now(), ENDPOINT_GRACE)
+        wait_at_most(lambda: not down(), goal=f"the endpoints of {case} accept writes", timeout=timeout, growth=1.0)
+        case.endpoints_down = down()
 
 
 def partition_is_over(case: Case, threshold: TrialThreshold, since: float, now: float) -> bool:

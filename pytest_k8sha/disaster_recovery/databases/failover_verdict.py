@@ -1,4 +1,4 @@
-"""Evaluates a failover trial: the write outage, two primaries at once, lost writes, and the Services."""
+"""Evaluates a failover trial: the write outage, two primaries at once, lost writes, reads, and the Services."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.databases import faults
+from pytest_k8sha.disaster_recovery.databases.client_verdict import judge_endpoints, judge_reads
 from pytest_k8sha.disaster_recovery.databases.database import database_ref
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.disaster_recovery.databases.services import SERVICE_TIMEOUT, await_write_services
@@ -31,10 +32,13 @@ def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
         return
     row: dict[str, Any] = {"database": str(case), "fault": f"the primary {faults.DESCRIPTIONS[case.action]}"}
     row["write outage (s)"] = _judge_outage(judge, case, case.inject, threshold)
+    outages = judge_endpoints(judge, case, _subject(case), case.inject, threshold.within)
+    row["outage for applications (s)"] = outages or UNKNOWN
     if case.problem:
         judge.unsure(f"{_subject(case)}: whole again", case.problem)
     row["two primaries (s)"] = _judge_split_brain(judge, case)
     row["lost writes"] = _judge_loss(judge, case, case.inject)
+    row["anomalies in reads"] = judge_reads(judge, case, _subject(case)) or UNKNOWN
     row["replication"] = f"{case.replication.mode} ({case.replication.setting})" if case.replication else UNKNOWN
     _judge_services(judge, case)
     judge.table(TABLE, [*judge.tables.get(TABLE, []), row])
@@ -74,7 +78,7 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
     if (outage := case.writing.halt(inject.lo)) is None:
         return UNKNOWN
     remedy = case.remedies.outage
-    thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy=remedy, name=subject)
+    thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy, name=subject, outage=True)
     return str(outage)
 
 
@@ -128,7 +132,7 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
 
 
 def _judge_services(judge: Judge, case: Case) -> None:
-    """The trial writes to the members directly. Applications need their Service to follow the failover."""
+    """A Service that also leads to the old primary may work for one connection, and fail for the next."""
     database = case.system
     if not isinstance(database, PodDatabase) or not case.resumed or case.resumed.member == case.writing.leader:
         return

@@ -5,6 +5,6 @@ first_of() {
     if [ -r "$file" ]; then cat "$file"; return; fi
   done
 }
-login_user=$1 login_password=$(first_of $2) login_port=$4
+login_user=$1 login_password=$(first_of $2) login_port=$4 login_host=$5
 [ -z "$3" ] || login_password=$(cat < "$3")
-shift 4
+shift 5

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Self
+from typing import Annotated, Literal, Self
 
 from pydantic import Field, field_validator, model_validator
 
@@ -29,6 +29,12 @@ class NamedDatabase(Part):
     wait_for_replicas: int = Field(
         0, ge=0, description="for how many replicas the application waits after each write, as with the command WAIT"
     )
+    endpoints: list[Annotated[str, Field(pattern=r"^[a-z][a-z0-9-]*(\.[a-z0-9-]+)?:[1-9][0-9]{0,4}$")]] | None = Field(
+        None, description="the Services that applications write to, as NAME:PORT or NAME.NAMESPACE:PORT"
+    )
+    prevents: list[Literal["stale-read", "value-vanished", "own-write-missing"]] = Field(
+        [], description="the anomalies in reads that the application cannot tolerate"
+    )
 
     @field_validator("engine")
     @classmethod
@@ -39,8 +45,9 @@ class NamedDatabase(Part):
         return names[name.casefold()]
 
     @model_validator(mode="after")
-    def _clients_can_wait(self) -> Self:
-        names = sorted(engine.name for engine in DATABASE_ENGINES if engine.clients_can_wait)
-        if self.wait_for_replicas and self.engine not in names:
-            raise ValueError(f"wait_for_replicas does not apply to {self.engine}; allowed for: {', '.join(names)}")
+    def _applies_to_engine(self) -> Self:
+        for key, ability in (("wait_for_replicas", "clients_can_wait"), ("endpoints", "proxies")):
+            names = sorted(engine.name for engine in DATABASE_ENGINES if getattr(engine, ability))
+            if getattr(self, key) and self.engine not in names:
+                raise ValueError(f"{key} does not apply to {self.engine}; allowed for: {', '.join(names)}")
         return self

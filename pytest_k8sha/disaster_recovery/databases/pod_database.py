@@ -17,6 +17,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaErro
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.database import Connection, primary_of
+from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint, discover_endpoints
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.faults.probes.stores import TIMEOUT, SqlRefused
 from pytest_k8sha.faults.probes.writes import Outcome, Record
@@ -69,6 +70,10 @@ class PodDatabase:
     """Whether the plan names it."""
     delayed: frozenset[str] = frozenset()
     """The replicas that are configured to apply writes late."""
+    named_endpoints: Sequence[str] | None = None
+    """The Services that applications write to, if the plan names them."""
+    prevents: frozenset[str] = frozenset()
+    """The anomalies in reads that the plan rules out."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -107,6 +112,21 @@ class PodDatabase:
         """Returns a session with one member. The caller closes it."""
         server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
         return self.engine.connect(server, timeout)
+
+    def endpoints(self) -> list[Endpoint]:
+        """Returns the addresses through which applications write."""
+        if self.named_endpoints is None:
+            return discover_endpoints(self) if self.engine.proxies else []
+        services = (address.partition(":") for address in self.named_endpoints)
+        return [Endpoint.of_service(name, self.namespace, int(port), is_proxy=True) for name, _, port in services]
+
+    def client_sessions(self, member: str, endpoint: Endpoint, table: str) -> Iterator[Session]:  # noqa: ARG002
+        """Yields a session from a member's container to an endpoint for each login to try. The caller closes them."""
+        yield self.engine.connect(self.through(member, endpoint), TIMEOUT)
+
+    def through(self, member: str, endpoint: Endpoint) -> Server:
+        login = replace(self.login, host=endpoint.host, port=endpoint.port)
+        return Server(self.cluster, self.namespace, member, self.container(member), login)
 
     def statuses(self) -> tuple[dict[str, Status], dict[str, str]]:
         """Returns the status of each member that responds, and the error of each that does not."""
@@ -229,7 +249,7 @@ class PodDatabase:
             "name": self.name,
             "containers": dict(self.containers),
             "only": sorted(self.only),
-            "login": asdict(self.login),
+            "login": {key: value for key, value in asdict(self.login).items() if key != "host"},
             "tables": list(tables),
         }
 

@@ -43,6 +43,8 @@ class DatabaseService:
     """The pod of each ready endpoint, or its address if that is not a member."""
     has_other_shards: bool = False
     """Whether it also leads to other shards. ``endpoints`` leaves those out."""
+    port: int = 0
+    """Its port that leads to the database."""
 
     def problem(self, primaries: Collection[str], members: Collection[str]) -> str:
         """Returns what is wrong with its endpoints, or an empty string."""
@@ -101,8 +103,8 @@ def classify(
     for service in services:
         name, spec = name_of(service), service["spec"]
         selector, labels = spec.get("selector") or {}, labels_of(service)
-        has_port = any(p.get("targetPort", p["port"]) in targets for p in spec.get("ports") or [])
-        if not has_port or spec.get("externalName"):
+        ports = [p["port"] for p in spec.get("ports") or [] if p.get("targetPort", p["port"]) in targets]
+        if not ports or spec.get("externalName"):
             continue
         addresses = _addresses(name, services, slices)
         selected = _roles(selector, no_roles)
@@ -120,11 +122,16 @@ def classify(
         if is_lock or any("leader" in annotations_of(item) for item in _slices_of(name, slices) if not selector):
             roles.append(WRITE)
         if name not in workloads:
-            roles.append(_role(_SUFFIXES, name.rpartition("-")[2]))
+            roles.append(role_of_name(name))
         endpoints = tuple(sorted({members.get(address, address) for address in addresses - shard_addresses}))
         role, has_other_shards = next(iter(roles), ""), bool(addresses & shard_addresses)
-        matching.append(DatabaseService(name, role, bool(selected), selector, endpoints, has_other_shards))
+        matching.append(DatabaseService(name, role, bool(selected), selector, endpoints, has_other_shards, ports[0]))
     return matching
+
+
+def role_of_name(name: str) -> str:
+    """Returns the role that the suffix of a name stands for, or an empty string."""
+    return _role(_SUFFIXES, name.rpartition("-")[2])
 
 
 def _by_address(pods: Sequence[Object]) -> dict[str, str]:

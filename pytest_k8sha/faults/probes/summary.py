@@ -63,7 +63,10 @@ def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str
             judge.unsure(label, description, about=about)
         factor = 100 if judgement.clause.unit == "%" else 1
         lo, hi = judgement.value.lo * factor, judgement.value.hi * factor
-        judge.measure(f"{judgement.clause.figure} of {subject}", hi, judgement.clause.unit, lo, hi)
+        figure = judgement.clause.figure
+        judge.measure(
+            f"{figure} of {subject}", hi, judgement.clause.unit, lo, hi, outage=figure in {"downtime", "longest"}
+        )
     judge.timelines.append(summary(probe, outage, subject, judgements))
 
 

@@ -35,10 +35,11 @@ def within(
     name: str = "",
     code: str = "objective-exceeded",
     about: object = None,
+    outage: bool = False,
 ) -> None:
     """Checks a duration against its objective, and records it as a measurement. ``name``, ``code`` and ``about`` are
-    as for `Judge.bad`."""
-    judge.measure(str(subject), value.hi, "s", value.lo, value.hi)
+    as for `Judge.bad`, and ``outage`` as for `Judge.measure`."""
+    judge.measure(str(subject), value.hi, "s", value.lo, value.hi, outage=outage)
     description = f"{value} s, the objective is {most:g} s"
     match verdict(value, most):
         case Verdict.PASSED:

@@ -160,7 +160,7 @@ def _run_batch(
         cases: list[Case] = []
         with ExitStack() as writers:
             for database in databases:
-                writes = ConcurrentWrites(database, folder)
+                writes = ConcurrentWrites(database, folder, as_application=True)
                 cleanups.callback(_drop_tables, writes)
                 try:
                     if case := _case(judge, database, writes, action):

@@ -126,7 +126,7 @@ class ServerLossTrial:
         for operation, samples in self._samples.items():
             if (outage := Outage(samples()).longest).bounded:
                 name = f"{self._store}: longest time without {operation}"
-                self._judge.measure(name, outage.hi, "s", outage.lo, outage.hi)
+                self._judge.measure(name, outage.hi, "s", outage.lo, outage.hi, outage=True)
         self._verify("after the restart")
 
     def _hold(self, container: Object) -> None:

@@ -267,7 +267,7 @@ def check_move(
 
 def _judge_time(judge: Judge, subject: ObjectRef, seconds: Interval, limit: float, remedy: str) -> None:
     if seconds.bounded:
-        thresholds.within(judge, str(subject), seconds, limit, remedy, about=subject)
+        thresholds.within(judge, str(subject), seconds, limit, remedy, about=subject, outage=True)
     elif seconds.lo > limit:
         judge.bad(subject, seen=f"requests still failed after {seconds.lo:.0f} s", remedy=remedy, code="not-recovered")
     else:

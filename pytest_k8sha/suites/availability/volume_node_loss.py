@@ -251,7 +251,7 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
     judge.ok(store, f"the volume accepts writes on {nodes}. {steps}")
     subject = f"{store}: time until the data is back"
     remedy = "find the slow step in the events of the pod and the logs of the CSI driver"
-    thresholds.within(judge, subject, recovery, limit, remedy, name=str(store), about=store)
+    thresholds.within(judge, subject, recovery, limit, remedy, name=str(store), about=store, outage=True)
     case.writer.stop()
     loss = case.writer.ledger.compare(read_back(store), inject=span(fault))
     judge.measure(f"{store}: writes lost", len(loss.lost), "writes")

@@ -105,7 +105,7 @@ def judge_move(judge: Judge, subject: str, caller: Caller, server: str, change: 
 
     replies = settle(observe, lambda batch: served_by(batch, [server]), limit)
     if latest:
-        thresholds.within(judge, subject, (Interval(earliest, latest) - change).at_least(0.0), limit)
+        thresholds.within(judge, subject, (Interval(earliest, latest) - change).at_least(0.0), limit, outage=True)
     else:
         observation = f"after {limit:g} s, requests still did not all go to pod {server}: {summary(replies)}"
         judge.bad(subject, seen=observation, code="traffic-not-moved")

@@ -72,6 +72,7 @@ def replication(hello: Document, config: Document, defaults: Document | None) ->
         first = "replace the arbiter with a member that holds data, or one lost member stops writes"
         loss_remedy = f"{first}; then {loss_remedy}"
     mode = "synchronous replication" if synchronous else "asynchronous replication"
+    level = (defaults or {}).get("defaultReadConcern", {}).get("level")
     timeout = int(settings.get("electionTimeoutMillis", 10_000))
     return Replication(
         mode if len(members) > 1 else "a replica set of one member",
@@ -79,6 +80,7 @@ def replication(hello: Document, config: Document, defaults: Document | None) ->
         synchronous=synchronous,
         failover=can_fail_over,
         detection=timeout / 1000,
+        prevents=frozenset({"value-vanished"} if level == "majority" else ()),
         outage_remedy=(
             "keep a majority of the voting members available and holding data, and lower "
             f"settings.electionTimeoutMillis (now {timeout}) with rs.reconfig()"

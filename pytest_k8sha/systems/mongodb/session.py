@@ -115,6 +115,9 @@ class MongoSession:
                 return records
             records += [Record(int(document["_id"]), bytes.fromhex(document["payload"])) for document in page]
 
+    def numbers(self, table: str) -> list[int]:
+        return [int(value) for value in self.run({"distinct": table, "key": "_id"}, self._database)["values"]]
+
     def replication_problem(self) -> str:
         hello = self.run({"isMaster": 1})
         if "setName" not in hello:

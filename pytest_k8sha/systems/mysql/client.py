@@ -54,7 +54,9 @@ class MysqlClient(ClientSession):
     def of(cls, server: Server, script: str, timeout: float) -> MysqlClient:
         """Returns a client that the shell script starts in the server's container."""
         client, command = server.cluster.client, server.login.shell(script)
-        return cls(client, server.pod, server.namespace, command, container=server.container, timeout=timeout)
+        session = cls(client, server.pod, server.namespace, command, container=server.container, timeout=timeout)
+        session.is_remote = bool(server.login.host)
+        return session
 
     def rows(self, statement: str) -> list[dict[str, str]]:
         """Returns each row by column name, in lower case."""

@@ -14,6 +14,8 @@ MYSQL = Engine(
     managers=r"orchestrator|masterha|maxscale|mysqlfailover|replication-manager|vtorc|xenon|garbd"
     r"|reset (slave|replica) all|set (global|persist) (super_)?read_only ?= ?(0|off)",
     database_class=MysqlDatabase,
+    proxies="proxysql|maxscale|router|haproxy",
+    proxy_ports=frozenset({6033, 6446}),
 )
 
 DATABASE_ENGINES = [MYSQL]

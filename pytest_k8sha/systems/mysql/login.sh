@@ -1,5 +1,5 @@
 attempt() { said=$("$client" "$@" --connect-timeout=5 --execute='DO 0' 2>&1 < /dev/null); }
-socket='--host=localhost --protocol=socket' tcp="--host=127.0.0.1 --protocol=tcp ${login_port:+--port=$login_port}"
+socket='--host=localhost --protocol=socket' tcp="--host=${login_host:-127.0.0.1} --protocol=tcp ${login_port:+--port=$login_port}"
 password=$login_password secret=/etc/mysql/mysql-users-secret/root moco=/mysql-credentials/moco-admin-my.cnf
 [ -n "$password" ] || [ ! -r $secret ] || password=$(cat $secret)
 [ -n "$password" ] || password=$(first_of MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD \

@@ -103,6 +103,9 @@ class MysqlSession:
         rows = self._sql.rows(f"SELECT seq, HEX(payload) AS payload FROM `{table}`.records ORDER BY id")  # noqa: S608
         return [Record(int(row["seq"]), bytes.fromhex(row["payload"])) for row in rows]
 
+    def numbers(self, table: str) -> list[int]:
+        return [int(row["seq"]) for row in self._sql.rows(f"SELECT seq FROM `{table}`.records")]  # noqa: S608
+
     def close(self) -> None:
         self._sql.close()
 

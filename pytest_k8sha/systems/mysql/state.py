@@ -165,6 +165,7 @@ class State:
             detection=_seconds(options.get("evs.suspect_timeout", "")),
             outage_remedy="run three members on different nodes, and keep evs.suspect_timeout below the objective",
             loss_remedy=f"run three members on different nodes{remove}, and let only a new cluster bootstrap itself",
+            prevents=frozenset(() if unsafe else {"value-vanished"}),
         )
 
     def _group(self) -> Replication:
@@ -179,6 +180,7 @@ class State:
             f"least {GROUP_SUSPICION:g} s below the objective",
             loss_remedy="keep group_replication_bootstrap_group=OFF except to create the group, and start every member "
             "with super_read_only=ON",
+            prevents=frozenset({"value-vanished"}),
         )
 
     def _source(self) -> Replication:

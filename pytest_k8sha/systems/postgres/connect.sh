@@ -9,5 +9,8 @@ export PGUSER="${login_user:-${user:-postgres}}" PGPASSWORD="${login_password:-$
 export PGPORT="${login_port:-${POSTGRESQL_PORT_NUMBER:-$PGPORT}}" PGHOST="${2:-$PGHOST}"
 export PGOPTIONS='-c datestyle=ISO -c intervalstyle=postgres -c timezone=UTC -c bytea_output=hex -c lc_monetary=C'
 case $PGHOST in /* | localhost | 127.0.0.1) ;; *) unset PGHOST ;; esac
+# Pools reject PGOPTIONS. The password of a temporary role is the first line of the input.
+[ -z "$login_host" ] || { export PGHOST="$login_host"; unset PGOPTIONS; }
+[ -z "${3:-}" ] || read -r PGPASSWORD
 unset PGHOSTADDR PGSERVICE PGTARGETSESSIONATTRS
 exec psql --no-psqlrc --no-password --quiet --no-align --tuples-only --field-separator-zero --dbname="$1"

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, closing
+from dataclasses import dataclass, replace
 from functools import partial
+from secrets import token_hex
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -25,6 +26,7 @@ from pytest_k8sha.systems.postgres.tables import read_server
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint
     from pytest_k8sha.extension import Cluster, Object, Outcome, Record, Replication, Server, Status
 
 
@@ -85,6 +87,15 @@ class PostgresDatabase(RestorableDatabase):
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> PostgresSession:
         return PostgresSession(self.sql(member, timeout=timeout))
 
+    def client_sessions(self, member: str, endpoint: Endpoint, table: str) -> Iterator[PostgresSession]:
+        """Most operators let the superuser log in only over the Unix socket. The second login is a temporary role."""
+        server, password = self.through(member, endpoint), token_hex(16)
+        yield PostgresSession.connect(server, TIMEOUT)
+        self.cluster.run.secrets.add(password)
+        with closing(self.session(operators.primary_of(self))) as session:
+            session.create_role(table, password)
+        yield PostgresSession.connect(replace(server, login=replace(server.login, user=table)), TIMEOUT, password)
+
     def is_dump_source(self) -> bool:
         """In a Citus cluster only the coordinator is: applications and their dumps never connect to another group."""
         return self.shard in {"", "0"}
@@ -125,6 +136,8 @@ ENGINE = Engine(
     managers=r"patroni|spilo|repmgr|stolon|pgpool|pg_auto_?(ctl|failover)|pg_promote|pg_ctl\b.*\bpromote\b|trigger_file",
     database_class=PostgresDatabase,
     is_voter=_is_witness,
+    proxies="pgbouncer|pooler|pgcat|pgpool|odyssey|haproxy",
+    proxy_ports=frozenset({5000, 6432}),
 )
 
 

@@ -7,5 +7,9 @@ SYNCHRONOUS = (
     "run three members, so that writes continue while one is down; when both replicas are streaming, set "
     "synchronous_standby_names to 'ANY 1 (*)', or the equivalent of the operator, and synchronous_commit to on"
 )
+_PROXY = (
+    "in PgBouncer, connect to the Service for writes, and set server_login_retry to 1 and server_connect_timeout to 3; "
+    f"otherwise {FailoverRemedies.proxy}"
+)
 
-FAILOVER_REMEDIES = [FailoverRemedies("PostgreSQL", outage=STANDBY, data_loss=SYNCHRONOUS)]
+FAILOVER_REMEDIES = [FailoverRemedies("PostgreSQL", outage=STANDBY, data_loss=SYNCHRONOUS, proxy=_PROXY)]

@@ -1,4 +1,4 @@
-"""Runs SQL in a PostgreSQL pod with the ``psql`` of its image, over the server's Unix socket."""
+"""Runs SQL in a PostgreSQL pod with the ``psql`` of its image, by default over the server's Unix socket."""
 
 from __future__ import annotations
 
@@ -52,11 +52,15 @@ class Psql(ClientSession):
         host: str = "",
         timeout: float = TIMEOUT,
         login: Login | None = None,
+        password: str = "",
     ) -> None:
-        command = (login or Login()).shell(CONNECT, database, host)
+        command = (login or Login()).shell(CONNECT, database, host, "stdin" if password else "")
         super().__init__(client, pod, namespace, command, container=container, timeout=timeout)
+        self.is_remote, self._password = bool(login and login.host), password
 
     def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:
+        if self._password and self._session is None:  # the script waits for it
+            statement = f"{self._password}\n{statement}"
         # After each statement psql prints its SQLSTATE, on the same channel as its rows.
         rows, end = self._ask(session, f"{statement};", r"\echo {mark} :SQLSTATE :LAST_ERROR_MESSAGE", timeout)
         state, _, message = end.partition(" ")

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import hmac
 from base64 import b64encode
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from hashlib import pbkdf2_hmac, sha256
+from secrets import token_bytes
 
 from pytest_k8sha.extension import Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.faults.probes.stores import SqlStore
@@ -51,9 +54,9 @@ class PostgresSession:
         self._sql = sql
 
     @classmethod
-    def connect(cls, server: Server, timeout: float) -> PostgresSession:
-        client, login = server.cluster.client, server.login
-        return cls(Psql(client, server.pod, server.namespace, container=server.container, timeout=timeout, login=login))
+    def connect(cls, server: Server, timeout: float, password: str = "") -> PostgresSession:
+        target = server.cluster.client, server.pod, server.namespace
+        return cls(Psql(*target, container=server.container, timeout=timeout, login=server.login, password=password))
 
     def status(self) -> Status:
         [(in_recovery, identifier, delay, libraries)] = self._sql(_STATUS)
@@ -73,6 +76,8 @@ class PostgresSession:
             setting,
             synchronous=waits and int(standbys) > 0,
             loss_remedy="set synchronous_commit to on" if names and not waits else "",
+            # A commit that still waits for a replica becomes visible when the server restarts, and may then be lost.
+            prevents=frozenset({"own-write-missing"} if waits and int(standbys) else ()),
         )
         with suppress(SqlRefused):  # only a superuser may read the file
             for config in self._sql(_PATRONI):
@@ -83,7 +88,19 @@ class PostgresSession:
         self._commit_locally(f"CREATE TABLE IF NOT EXISTS {table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)")
 
     def drop(self, table: str) -> None:
-        self._commit_locally(f"DROP TABLE IF EXISTS {table}")
+        role = f"IF to_regrole('{table}') IS NOT NULL THEN DROP ROLE {table}; END IF"
+        self._commit_locally(f"DROP TABLE IF EXISTS {table}; {role}")
+
+    def create_role(self, table: str, password: str) -> None:
+        """Creates a role with the name of a test table, which can log in for two hours and use that table. `drop` drops
+        it. The server gets only the SCRAM verifier of the password (RFC 5802), since it may log the statement."""
+        salt = token_bytes(16)
+        salted = pbkdf2_hmac("sha256", password.encode(), salt, 4096)
+        stored = sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
+        parts = (b64encode(part).decode() for part in (salt, stored, hmac.digest(salted, b"Server Key", "sha256")))
+        verifier = "SCRAM-SHA-256$4096:{}${}:{}".format(*parts)
+        create = f"'CREATE ROLE {table} LOGIN PASSWORD %L VALID UNTIL %L', '{verifier}', now() + interval '2 hours'"
+        self._commit_locally(f"EXECUTE format({create}); GRANT SELECT, INSERT ON {table} TO {table}")
 
     def _commit_locally(self, statement: str) -> None:
         """The commit is flushed and sent to the replicas at once, whatever the server's setting, and awaits none."""
@@ -96,6 +113,9 @@ class PostgresSession:
 
     def read(self, table: str) -> list[Record]:
         return SqlStore(self._sql, table).read()
+
+    def numbers(self, table: str) -> list[int]:
+        return [int(seq) for (seq,) in self._sql(f"SELECT seq FROM {table}")]  # noqa: S608 - a generated name
 
     def replication_problem(self) -> str:
         if self.status().primary:

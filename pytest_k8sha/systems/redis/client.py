@@ -33,12 +33,13 @@ class Client(ClientSession):
     program = "redis-cli or valkey-cli"
     ping = "PING"
 
-    def __init__(self, server: Server, timeout: float) -> None:
-        client, command = server.cluster.client, server.login.shell(_SCRIPT, *password_sources({}))
+    def __init__(self, server: Server, timeout: float, monitored: str = "") -> None:
+        """With ``monitored``, it asks the Sentinels in the login's host for the primary of that name."""
+        client, command = server.cluster.client, server.login.shell(_SCRIPT, *password_sources({}), monitored)
         super().__init__(client, server.pod, server.namespace, command, container=server.container, timeout=timeout)
         self._mark = f'"{self._mark}'  # the client quotes strings
         self._echo = "ECHO"
-        self._server = server
+        self._server, self._monitored, self.is_remote = server, monitored, bool(server.login.host)
 
     def _open_session(self) -> ExecSession:
         if self._session is None and self._reconnect_at.passed:
@@ -46,7 +47,7 @@ class Client(ClientSession):
             with suppress(K8shaError):  # opening the session reports the same problem
                 pod = server.cluster.resource("v1", "Pod").get(server.pod, server.namespace)
                 container: Object = next((c for c in pod["spec"]["containers"] if c["name"] == server.container), {})
-                self._command = server.login.shell(_SCRIPT, *password_sources(container))
+                self._command = server.login.shell(_SCRIPT, *password_sources(container), self._monitored)
         return super()._open_session()
 
     def values(self, command: str) -> list[str]:

@@ -1,4 +1,4 @@
-variable=${1:-} files=${2:-}
+variable=${1:-} files=${2:-} monitored=${3:-}
 cli=$(command -v valkey-cli || command -v redis-cli) || exit 127
 
 # The server shows its address in its process title. A sidecar would reach the pod's other server on the default port.
@@ -23,7 +23,7 @@ case $(first_of REDIS_TLS_ENABLED VALKEY_TLS_ENABLED REDIS_SENTINEL_TLS_ENABLED 
     set -- --tls ${cert:+--cert "$cert" --key "$key"} ${ca:+--cacert "$ca"}
     ;;
 esac
-set -- "$cli" -h "$host" -p "${login_port:-${port:-6379}}" ${login_user:+--user "$login_user"} "$@"
+set -- "$cli" -h "${login_host:-$host}" -p "${login_port:-${port:-6379}}" ${login_user:+--user "$login_user"} "$@"
 
 password=${login_password:-$(first_of $variable REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD AUTH)}
 for file in $files; do
@@ -37,9 +37,25 @@ for file in $files; do
 done
 unset REDISCLI_AUTH VALKEYCLI_AUTH
 [ -z "$password" ] || export REDISCLI_AUTH="$password"
-info=$("$@" INFO server 2>&1 < /dev/null)
+limit=
+[ -z "$login_host" ] || ! command -v timeout > /dev/null || limit='timeout 3'
+
+# As the clients of Sentinel do: ask the first one that responds for the primary, and verify its role.
+if [ -n "$monitored" ]; then
+  for sentinel in $login_host; do
+    address=$($limit "$@" -h "$sentinel" --raw SENTINEL GET-MASTER-ADDR-BY-NAME "$monitored" 2> /dev/null < /dev/null)
+    host=$(echo "$address" | sed -n 1p) port=$(echo "$address" | sed -n 2p)
+    case $port in '' | *[!0-9]*) port= ;; *) break ;; esac
+  done
+  [ -n "$port" ] || { echo "no Sentinel names a primary" >&2; exit 1; }
+  set -- "$@" -h "$host" -p "$port"
+  role=$($limit "$@" --raw ROLE 2> /dev/null < /dev/null | head -n 1)
+  [ "$role" = master ] || { echo "Sentinel names $host:$port, which does not respond as a primary" >&2; exit 1; }
+fi
+
+info=$($limit "$@" INFO server 2>&1 < /dev/null)
 case $info in *'without any password configured'* | *'no password is set'*)
   unset REDISCLI_AUTH
-  info=$("$@" INFO server 2>&1 < /dev/null)
+  info=$($limit "$@" INFO server 2>&1 < /dev/null)
 esac
 case $info in '# Server'*) ;; *) printf '%s\n' "$info" | head -n 1 >&2; exit 1 ;; esac

@@ -72,8 +72,8 @@ def _hash_tag(slot: int) -> int:
 class RedisSession(Client):
     """Implements `pytest_k8sha.disaster_recovery.databases.engine.Session`."""
 
-    def __init__(self, server: Server, timeout: float, wait_for_replicas: int = 0) -> None:
-        super().__init__(server, timeout)
+    def __init__(self, server: Server, timeout: float, wait_for_replicas: int = 0, monitored: str = "") -> None:
+        super().__init__(server, timeout, monitored)
         self._wait_for_replicas = wait_for_replicas
 
     @cached_property
@@ -146,7 +146,14 @@ class RedisSession(Client):
             key = self._key(table)
         except Inconclusive as error:
             raise SqlRefused(str(error)) from error  # nothing was written
-        self(f"RPUSH {key} {seq:d}:{payload.hex()}")
+        try:
+            # A write that a proxy delays must not create the list again after it was deleted.
+            if self.values(f"RPUSH{'X' * self.is_remote} {key} {seq:d}:{payload.hex()}") == ["0"]:
+                raise SqlRefused(f"{self}: the server does not have the key {key}")
+        except SqlRefused:
+            if self._monitored:  # a client of Sentinel asks for the primary again
+                self.close()
+            raise
         if wait := self._wait_for_replicas:
             try:
                 [replicas] = self.values(f"WAIT {wait:d} {WAIT_MILLISECONDS}")

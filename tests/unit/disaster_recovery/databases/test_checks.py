@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.databases import failover_trial, failover_verdict, faults, pod_database
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 from pytest_k8sha.faults.probes.interval import Interval
@@ -218,9 +220,8 @@ def test_a_partition_does_not_pass_because_no_failover_was_possible(world, fault
     pod = world.pod("watcher-0", image="promoter:1", processes=["watch"])
     if manager != "Running":
         pod["status"] = {"phase": manager}
-    writes = SimpleNamespace(
-        leader="orders-0", multi_primary=False, halt=lambda _: None, overlap=lambda: None, taken=list, lost=lambda _: {}
-    )
+    writes = ConcurrentWrites(world.discover()[0], Path(), "orders-0")
+    writes.lost = lambda _: {}
     replication = replace(world.replication, replaced_if_partitioned=replaced)
     case, judge = Case(world.discover()[0], writes, fault, guarded=False, replication=replication), Judge()
     case.await_replicas()

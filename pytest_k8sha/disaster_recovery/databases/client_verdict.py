@@ -1,0 +1,94 @@
+"""Evaluates what applications saw during a failover trial: the outage of each endpoint, and anomalies in reads."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.faults.probes import thresholds
+from pytest_k8sha.faults.probes.read_anomalies import Anomaly, Read, find_anomalies
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.databases.clients import EndpointClient
+    from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
+    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.rules.judge import Judge
+
+_SERVICE_REMEDY = (
+    "select the primary by a label that the failover moves, and use a readiness probe that fails on a member that hangs"
+)
+_SENTINEL_REMEDY = "let each server announce an address that clients can reach, and keep a majority of Sentinels ready"
+_READ_REMEDY = (
+    "make the primary stop serving before another member can be promoted, or follow each read that must be current "
+    "with a synchronously replicated write"
+)
+
+_ANOMALIES = {
+    Anomaly.STALE_READ: "stale reads",
+    Anomaly.VALUE_VANISHED: "reads from which a value had vanished",
+    Anomaly.OWN_WRITE_MISSING: "reads that lacked the client's own write",
+    Anomaly.IMPOSSIBLE_READ: "reads that no order of the writes explains",
+}
+
+
+def judge_endpoints(judge: Judge, case: Case, name: str, inject: Interval, limit: float) -> str:
+    """Returns the outage of each endpoint, for the report's table."""
+    for endpoint, (problem, is_named) in case.writing.unusable.items():
+        (judge.unsure if is_named else judge.skip)(f"{name}: writes through {endpoint}", problem)
+    outages = {
+        client.endpoint.name: _judge_endpoint(judge, case, name, client, inject, limit)
+        for client in case.writing.clients
+    }
+    return "; ".join(f"{endpoint}: {outage}" for endpoint, outage in outages.items() if outage)
+
+
+def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient, inject: Interval, limit: float) -> str:
+    endpoint = client.endpoint
+    subject = f"{name}: no writes through {endpoint.name}"
+    if not case.clients_can_write:
+        return ""  # the finding about the members says why
+    outage = case.writing.halt(inject.lo, [case.writing.writes_of(client)])
+    is_down = endpoint.name in case.endpoints_down or outage is None
+    if (is_down or (outage and outage.hi > limit)) and client.was_restarted():
+        judge.unsure(subject, f"the client ran in the container of {client.pod}, which was restarted")
+        return ""
+    remedy = _SENTINEL_REMEDY if endpoint.monitored else _SERVICE_REMEDY
+    if endpoint.is_proxy:
+        remedy = case.remedies.proxy
+    if is_down or outage is None:
+        observation = f"{case.what} and the database accepted writes again, but none got through within {limit:g} s"
+        observation += f"; the last error was: {client.error}"
+        rule = "applications can write again within the objective"
+        judge.bad(subject, seen=observation, rule=rule, remedy=remedy, name=name, code="endpoint-not-resumed")
+        return f"more than {limit:g}"
+    thresholds.within(judge, subject, outage, limit, remedy, name=name, outage=True)
+    return str(outage)
+
+
+def judge_reads(judge: Judge, case: Case, name: str) -> str:
+    """An anomaly fails only if the set-up promises to prevent it. Returns the counts, for the report's table."""
+    histories = case.writing.histories()
+    total = sum(len(history.reads) for history in histories)
+    if not case.writing.reader:
+        return ""
+    if not case.writing.reader.reads:
+        judge.unsure(f"{name}: reads", f"no read from {case.writing.leader} succeeded")
+        return ""
+    reads: dict[Anomaly, list[Read]] = {kind: [] for kind in Anomaly}
+    for history in histories:
+        for kind, read in find_anomalies(history):
+            reads[kind].append(read)
+    proxies = {client.endpoint.name for client in case.writing.clients if client.endpoint.is_proxy}
+    promised = case.replication.prevents if case.replication else frozenset()
+    for kind, text in _ANOMALIES.items():
+        subject, clients = f"{name}: {text}", sorted({read.client for read in reads[kind]})
+        observation = f"{len(reads[kind])} of {total} reads" + (f", by {' and '.join(clients)}" if clients else "")
+        if kind is Anomaly.IMPOSSIBLE_READ and not clients:
+            continue
+        if kind in case.required or (kind in promised and not (clients and proxies.issuperset(clients))):
+            source = "the plan requires" if kind in case.required else "the set-up promises"
+            rule, observation = f"there are no {text}", f"{observation}; {source} that there are none"
+            remedy = _READ_REMEDY if kind is Anomaly.STALE_READ else case.remedies.data_loss
+            judge.that(not clients, subject, seen=observation, rule=rule, remedy=remedy, name=name, code=str(kind))
+        else:
+            judge.ok(subject, f"{observation}; the set-up does not promise to prevent them")
+    return "; ".join(f"{len(reads[kind])} {kind}" for kind in _ANOMALIES if reads[kind]) or f"0 in {total} reads"

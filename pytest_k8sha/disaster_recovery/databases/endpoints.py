@@ -1,0 +1,81 @@
+"""Finds the addresses through which applications write to a database: its Services, and the pools in front of it."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.disaster_recovery.databases.services import READ, WRITE, role_of_name, services_of
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """An address for writes. ``name`` is for reports."""
+
+    name: str
+    host: str
+    port: int
+    is_proxy: bool = False
+    """Whether it may be a proxy. A proxy may send reads to replicas."""
+    monitored: str = ""
+    """If set, ``host`` lists the addresses of Sentinels, and this is their name for the database."""
+
+    @classmethod
+    def of_service(cls, name: str, namespace: str, port: int, *, is_proxy: bool) -> Endpoint:
+        """``name`` may be ``NAME.NAMESPACE``."""
+        host = f"{name}.svc" if "." in name else f"{name}.{namespace}.svc"
+        return cls(f"Service {name}:{port}", host, port, is_proxy)
+
+
+def discover_endpoints(database: PodDatabase) -> list[Endpoint]:
+    """Returns the Services for writes, and those of the pools and proxies in the database's namespace."""
+    services = services_of(database)
+    for_writes = [service for service in services if service.role == WRITE]
+    if not for_writes and any(status.component for status in database.statuses()[0].values()):
+        for_writes = [service for service in services if not service.role and len(service.endpoints) > 1][:1]
+    direct = [Endpoint.of_service(one.name, database.namespace, one.port, is_proxy=False) for one in for_writes]
+    return [*direct, *_proxies(database, {database.name, *(service.name for service in services)})]
+
+
+def _proxies(database: PodDatabase, names: set[str]) -> Iterator[Endpoint]:
+    """The client sends the database's password, so a proxy counts only if it is configured with one of ``names``, and
+    only on a port for the database's protocol."""
+    engine, namespace, members = database.engine, database.namespace, database.members()
+    mentioned = re.compile(rf"(?<![\w-])({'|'.join(map(re.escape, sorted(names)))})(-\d+)?(?![\w-])")
+    pods = [
+        pod
+        for pod in database.cluster.resource("v1", "Pod").list(namespace)
+        if name_of(pod) not in members
+        and any(re.search(engine.proxies, f"{c['name']} {c.get('image')}") for c in pod["spec"]["containers"])
+        and mentioned.search(_configuration(database, pod))
+    ]
+    for service in database.cluster.resource("v1", "Service").list(namespace) if pods else []:
+        selector, name = service["spec"].get("selector"), name_of(service)
+        if (
+            not selector
+            or role_of_name(name) == READ
+            or not any(selector.items() <= labels_of(p).items() for p in pods)
+        ):
+            continue
+        for port in service["spec"].get("ports") or []:
+            is_for_database = {port["port"], port.get("targetPort")} & {engine.port, *engine.proxy_ports}
+            if is_for_database and role_of_name(port.get("name", "")) != READ:
+                yield Endpoint.of_service(name, namespace, port["port"], is_proxy=True)
+
+
+def _configuration(database: PodDatabase, pod: Object) -> str:
+    """Returns the labels, commands and variables of a pod, and the ConfigMaps that it names, as text."""
+    containers = [[c.get(key) for key in ("command", "args", "env", "envFrom")] for c in pod["spec"]["containers"]]
+    text = json.dumps([list(labels_of(pod).values()), containers])
+    references = text + json.dumps(pod["spec"].get("volumes"))
+    config_maps = database.cluster.resource("v1", "ConfigMap").list(database.namespace)
+    used = [item for item in config_maps if f'"{name_of(item)}"' in references]
+    return "\n".join([text, *(value for item in used for value in (item.get("data") or {}).values())])

@@ -1,0 +1,88 @@
+"""Finds the reads that a single copy of the data cannot explain.
+
+One client adds increasing numbers to a set, and any client reads the whole set. `find_anomalies` returns nothing if and
+only if the history is linearizable. Sets of numbers are integers with one bit for each number.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from itertools import accumulate, pairwise
+from operator import or_
+
+from pytest_k8sha.faults.probes.writes import Attempt, Outcome
+
+
+class Anomaly(StrEnum):
+    STALE_READ = "stale-read"
+    """A read lacks a value that another client had written or read before, and that the last read returns."""
+    OWN_WRITE_MISSING = "own-write-missing"
+    """A read lacks a write that the same client had completed."""
+    VALUE_VANISHED = "value-vanished"
+    """A value that was read is missing from a later read and from the last one."""
+    WRITE_LOST = "write-lost"
+    """A completed write is missing from a later read and from the last one."""
+    IMPOSSIBLE_READ = "impossible-read"
+    """A read has a value that was refused or not sent yet, or the reads disagree on the order of the writes."""
+
+
+@dataclass(frozen=True)
+class Read:
+    """A successful read. ``invoked`` and ``settled`` are seconds on the monotonic clock."""
+
+    client: str
+    invoked: float
+    settled: float
+    values: int
+
+
+@dataclass(frozen=True)
+class History:
+    """All operations on one table. The client ``writer`` sent ``writes`` in the order of their numbers."""
+
+    writer: str
+    writes: Sequence[Attempt]
+    reads: Sequence[Read]
+
+
+def as_bits(numbers: Iterable[int | None]) -> int:
+    """A record without a valid number counts as the number 0, which is never written."""
+    return sum(1 << number for number in {n if n and 0 < n < 1 << 24 else 0 for n in numbers})
+
+
+def find_anomalies(history: History) -> list[tuple[Anomaly, Read]]:
+    """Returns each anomaly with the read that shows it. One read can show several."""
+    reads = sorted(history.reads, key=lambda read: read.invoked)
+    acknowledged = _before((w.settled or 0.0, 1 << w.seq) for w in history.writes if w.outcome is Outcome.OK)
+    returned = _before((read.settled, read.values) for read in reads)
+    anomalies = []
+    for read in reads:
+        written, seen_before = acknowledged(read.invoked) & ~read.values, returned(read.invoked) & ~read.values
+        own_writes, final = written if read.client == history.writer else 0, reads[-1].values
+        missing = {
+            Anomaly.STALE_READ: (written | seen_before) & final & ~own_writes,
+            Anomaly.OWN_WRITE_MISSING: own_writes,
+            Anomaly.VALUE_VANISHED: seen_before & ~final,
+            Anomaly.WRITE_LOST: written & ~final,
+        }
+        anomalies += [(kind, read) for kind, values in missing.items() if values]
+    if anomalies:
+        return anomalies
+    sent = {write.seq: write.invoked for write in history.writes if write.outcome is not Outcome.FAIL}
+    possible = as_bits(sent)
+    for read in reads:
+        newest = sent.get(read.values.bit_length() - 1, 0.0)
+        if read.values & ~possible or newest > read.settled or acknowledged(newest) & ~read.values:
+            anomalies.append((Anomaly.IMPOSSIBLE_READ, read))
+    by_size = sorted(reads, key=lambda read: read.values.bit_count())
+    return anomalies or [(Anomaly.IMPOSSIBLE_READ, b) for a, b in pairwise(by_size) if a.values & ~b.values]
+
+
+def _before(events: Iterable[tuple[float, int]]) -> Callable[[float], int]:
+    """Returns a function for the union of the sets of all events before a time."""
+    ordered = sorted(events)
+    times, unions = [at for at, _ in ordered], [0, *accumulate((values for _, values in ordered), or_)]
+    return lambda at: unions[bisect_left(times, at)]
