@@ -49,7 +49,7 @@ SETUPS = {setup.name: setup for setup in (SENTINEL, CLUSTER, *MUTANTS)}
 CODES = {
     "redis-wrong-masterauth": {"replication-lag"},
     "redis-restarts-empty": {"writes-lost"},
-    "redis-unfenced-primary": {"split-brain", "writes-lost"},
+    "redis-unfenced-primary": {"split-brain", "writes-lost", "stale-read", "value-vanished"},
 }
 
 
@@ -148,6 +148,11 @@ def test_verdict(check: str, name: str, trials: Trials, matrix: Matrix) -> None:
     else:
         matrix.put(check, "trials/good", result)
         assert result == ("not evaluated" if check == "AVL-DBS-007" else "passed"), text
+
+
+@pytest.mark.parametrize("check", ["AVL-DBS-002", "AVL-DBS-003", "AVL-DBS-008", "AVL-DBS-009", "AVL-DBS-011"])
+def test_the_outage_is_measured_with_a_client_of_sentinel(check: str, trials: Trials) -> None:
+    assert trials.outages(check, SENTINEL.name) == ["Sentinel"]
 
 
 def test_without_wait_the_same_servers_lose_writes_in_a_partition(trials: Trials) -> None:

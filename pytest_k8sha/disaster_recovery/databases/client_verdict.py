@@ -45,7 +45,8 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
     endpoint = client.endpoint
     subject = f"{name}: no writes through {endpoint.name}"
     if not case.clients_can_write:
-        return ""  # the finding about the members says why
+        judge.skip(subject, "no member that the client could reach accepted writes during the fault")
+        return ""
     outage = case.writing.halt(inject.lo, [case.writing.writes_of(client)])
     is_down = endpoint.name in case.endpoints_down or outage is None
     if (is_down or (outage and outage.hi > limit)) and client.was_restarted():

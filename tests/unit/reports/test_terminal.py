@@ -108,3 +108,15 @@ def test_a_reason_for_not_evaluated_is_shown_only_where_a_verdict_is_expected() 
     assert "needs a GPU" in "\n".join(Overview(model).details())
     model.runs[0].argv = ("/suites/t.py::APP-GPU-001",)
     assert "not evaluated: APP-GPU-001: needs a GPU" in Overview(model).lines()
+
+
+def test_the_outages_of_a_passed_trial_are_shown_with_their_bounds_longest_first() -> None:
+    measures = {
+        "members": {"value": 4.25, "unit": "s", "lo": 3.0, "hi": 4.25, "outage": True},
+        "pool": {"value": 12.0, "unit": "s", "lo": 9.5, "hi": 12.0, "outage": True},
+        "setup": {"value": 99.0, "unit": "s"},
+    }
+    overview = Overview(model_of({**result("passed", "AVL-DBS-002"), "measures": measures}))
+    for lines in (overview.lines(), overview.details()):
+        shown_outages = [line.strip() for line in lines if " s: " in line]
+        assert shown_outages == ["9.5 to 12.0 s: AVL-DBS-002 pool", "3.0 to 4.2 s: AVL-DBS-002 members"]
