@@ -35,6 +35,11 @@ from tests.matrix import Matrix
 
 PATRONI, STREAMING = database_trials.good("pg-patroni", "good"), database_trials.good("pg-streaming", "streaming")
 PATRONI.overlay = manifests.load([SYSTEM.fixtures / "pools.yaml"])
+PATRONI.plan = {
+    "databases": [
+        {"engine": "PostgreSQL", "name": "orders", "selector": {"application": "patroni"}, "clients_reconnect": True}
+    ]
+}
 
 ENDPOINTS = ["Service orders:5432", "Service orders-haproxy:5000", "Service orders-pgbouncer:5432"]
 
@@ -142,7 +147,7 @@ class TestFaults:
 
     def test_both_are_found_and_can_restore_dumps(self, trials: Trials) -> None:
         """One by its labels, the other by its processes."""
-        labelled, plain = database(trials, PATRONI), database(trials, STREAMING)
+        labelled, plain = stateful_rig.system(trials.cluster, str(PATRONI.name)), database(trials, STREAMING)
         assert (type(labelled), type(plain)) == (Postgres, PostgresDatabase)
         assert (str(plain), plain.members()) == ("PostgreSQL pg-streaming/orders", [f"orders-{n}" for n in range(3)])
         assert isinstance(labelled, DumpRestore)

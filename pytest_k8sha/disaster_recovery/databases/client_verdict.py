@@ -16,6 +16,10 @@ if TYPE_CHECKING:
 _SERVICE_REMEDY = (
     "select the primary by a label that the failover moves, and use a readiness probe that fails on a member that hangs"
 )
+_RECONNECT_REMEDY = (
+    "a Service never moves an open connection, so let applications reconnect after a read-only error, and declare that "
+    "with `clients_reconnect: true` under `databases` in the restore plan; or put a proxy in front that checks roles"
+)
 _SENTINEL_REMEDY = "let each server announce an address that clients can reach, and keep a majority of Sentinels ready"
 _READ_REMEDY = (
     "make the primary stop serving before another member can be promoted, or follow each read that must be current "
@@ -53,13 +57,16 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
         judge.unsure(subject, f"the client ran in the container of {client.pod}, which was restarted")
         return ""
     remedy = _SENTINEL_REMEDY if endpoint.monitored else _SERVICE_REMEDY
+    if client.is_on_replica and not endpoint.monitored:
+        remedy = _RECONNECT_REMEDY
     if endpoint.is_proxy:
         remedy = case.remedies.proxy
     if is_down or outage is None:
         observation = f"{case.what} and the database accepted writes again, but none got through within {limit:g} s"
-        observation += f"; the last error was: {client.error}"
+        observation += "; the client stayed connected to a replica" * client.is_on_replica + f": {client.error}"
+        code = "connected-to-replica" if client.is_on_replica else "endpoint-not-resumed"
         rule = "applications can write again within the objective"
-        judge.bad(subject, seen=observation, rule=rule, remedy=remedy, name=name, code="endpoint-not-resumed")
+        judge.bad(subject, seen=observation, rule=rule, remedy=remedy, name=name, code=code)
         return f"more than {limit:g}"
     thresholds.within(judge, subject, outage, limit, remedy, name=name, outage=True)
     return str(outage)

@@ -52,7 +52,8 @@ class _Client(Poller):
 
 class EndpointClient(_Client):
     """Writes to its own table through an endpoint, and reads the table after each write. It keeps its connection until
-    that is closed or a request times out."""
+    that is closed or a request times out. A client of Sentinel, and one that the plan says so of, also drops a
+    connection to a replica."""
 
     def __init__(self, database: PodDatabase, endpoint: Endpoint, pod: str, table: str, ledger: Ledger) -> None:
         super().__init__("database-client")
@@ -60,6 +61,8 @@ class EndpointClient(_Client):
         self.reads: list[Read] = []
         self.error = ""
         """The error of the last write that failed."""
+        self.is_on_replica = False
+        """Whether that write reached a server that is not a primary."""
         self._database, self._container = database, ""
 
     def connect(self, primary: str) -> None:
@@ -97,11 +100,18 @@ class EndpointClient(_Client):
         try:
             self._write(self._session)
         except K8shaError as error:
-            self.error = error.problem
+            self.error, self.is_on_replica = error.problem, isinstance(error, SqlRefused) and self._has_replica()
+            if self.is_on_replica and (self._database.clients_reconnect or self.endpoint.monitored):
+                self._session.close()
         else:
             with suppress(K8shaError):
                 self.reads.append(read_numbers(self._session, self.endpoint.name, self.table))
         return INTERVAL
+
+    def _has_replica(self) -> bool:
+        with suppress(K8shaError):
+            return not self._session.status().primary
+        return False
 
     def has_written(self, since: float) -> bool:
         return any(attempt.invoked > since for attempt in self.ledger.acknowledged())

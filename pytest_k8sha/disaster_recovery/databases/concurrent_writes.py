@@ -190,13 +190,13 @@ class ConcurrentWrites:
 
         eventually(writes_accepted, what=f"writes to {self.system} are accepted", timeout=within)
 
-    def await_answers(self, since: float, within: float) -> None:
+    def await_answers(self, since: float, within: float, down: Sequence[str] = ()) -> None:
         """Waits until every member has responded to a write sent after ``since``, and one member and every endpoint
-        has acknowledged such a write. Gives up without an error after ``within`` seconds."""
+        that is not ``down`` has acknowledged such a write. Gives up without an error after ``within`` seconds."""
 
         def all_answered() -> bool:
             acknowledged = any(write.invoked > since for write in self.taken())
-            acknowledged = acknowledged and all(client.has_written(since) for client in self.clients)
+            acknowledged &= all(client.endpoint.name in down or client.has_written(since) for client in self.clients)
             return acknowledged and all(
                 any(a.invoked > since and _answered(a) for a in member.attempts()) for member in self.members
             )

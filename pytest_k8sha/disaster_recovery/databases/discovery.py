@@ -200,6 +200,7 @@ def _databases(
             wait_for_replicas=entry.wait_for_replicas if entry else 0,
             in_plan=entry is not None,
             named_endpoints=entry.endpoints if entry else None,
+            clients_reconnect=bool(entry and entry.clients_reconnect),
             prevents=frozenset(entry.prevents if entry else ()),
             delayed=frozenset(name_of(server.pod) for server in group if server.status and server.status.delayed),
         )

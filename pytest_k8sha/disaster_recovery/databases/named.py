@@ -32,6 +32,9 @@ class NamedDatabase(Part):
     endpoints: list[Annotated[str, Field(pattern=r"^[a-z][a-z0-9-]*(\.[a-z0-9-]+)?:[1-9][0-9]{0,4}$")]] | None = Field(
         None, description="the Services that applications write to, as NAME:PORT or NAME.NAMESPACE:PORT"
     )
+    clients_reconnect: bool = Field(
+        default=False, description="whether applications reconnect if a server is read-only"
+    )
     prevents: list[Literal["stale-read", "value-vanished", "own-write-missing"]] = Field(
         [], description="the anomalies in reads that the application cannot tolerate"
     )

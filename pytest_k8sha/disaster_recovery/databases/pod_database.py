@@ -72,6 +72,8 @@ class PodDatabase:
     """The replicas that are configured to apply writes late."""
     named_endpoints: Sequence[str] | None = None
     """The Services that applications write to, if the plan names them."""
+    clients_reconnect: bool = False
+    """Whether the application's clients drop a connection to a server that has become read-only."""
     prevents: frozenset[str] = frozenset()
     """The anomalies in reads that the plan rules out."""
 

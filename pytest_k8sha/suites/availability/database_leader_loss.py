@@ -178,7 +178,7 @@ def _run_batch(
             fault_ended = clock.now()
             for case in cases:
                 if case.inject is not None:
-                    case.writing.await_answers(fault_ended, RESPONSE_TIMEOUT)
+                    case.writing.await_answers(fault_ended, RESPONSE_TIMEOUT, case.endpoints_down)
         for case in cases:
             judge_case(judge, case, threshold)
 

@@ -8,8 +8,8 @@ SYNCHRONOUS = (
     "synchronous_standby_names to 'ANY 1 (*)', or the equivalent of the operator, and synchronous_commit to on"
 )
 _PROXY = (
-    "in PgBouncer, connect to the Service for writes, and set server_login_retry to 1 and server_connect_timeout to 3; "
-    f"otherwise {FailoverRemedies.proxy}"
+    "in PgBouncer, connect to the Service for writes, and set server_login_retry = 1, server_connect_timeout = 3 and "
+    f"server_lifetime = 10, so that it leaves a primary that was demoted; otherwise {FailoverRemedies.proxy}"
 )
 
 FAILOVER_REMEDIES = [FailoverRemedies("PostgreSQL", outage=STANDBY, data_loss=SYNCHRONOUS, proxy=_PROXY)]

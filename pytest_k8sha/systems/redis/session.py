@@ -146,14 +146,9 @@ class RedisSession(Client):
             key = self._key(table)
         except Inconclusive as error:
             raise SqlRefused(str(error)) from error  # nothing was written
-        try:
-            # A write that a proxy delays must not create the list again after it was deleted.
-            if self.values(f"RPUSH{'X' * self.is_remote} {key} {seq:d}:{payload.hex()}") == ["0"]:
-                raise SqlRefused(f"{self}: the server does not have the key {key}")
-        except SqlRefused:
-            if self._monitored:  # a client of Sentinel asks for the primary again
-                self.close()
-            raise
+        # A write that a proxy delays must not create the list again after it was deleted.
+        if self.values(f"RPUSH{'X' * self.is_remote} {key} {seq:d}:{payload.hex()}") == ["0"]:
+            raise SqlRefused(f"{self}: the server does not have the key {key}")
         if wait := self._wait_for_replicas:
             try:
                 [replicas] = self.values(f"WAIT {wait:d} {WAIT_MILLISECONDS}")

@@ -89,6 +89,20 @@ def test_nothing_is_written_through_an_endpoint_of_another_database(world, datab
     assert stranger.tables == {"t": []}
 
 
+@pytest.mark.parametrize("reconnects", [False, True])
+def test_a_client_stays_on_a_demoted_primary_unless_the_plan_says_otherwise(world, database, tmp_path, reconnects):
+    world.servers["orders-0"].tables["t"], world.servers["orders-1"].tables["t"] = [], []
+    session, closed = database.session("orders-0"), []
+    session.close, database.client_sessions = lambda: closed.append(True), lambda *_: [session]
+    database.clients_reconnect = reconnects
+    client = EndpointClient(database, SERVICE, "orders-1", "t", Ledger.open(tmp_path / "ledger"))
+    client.connect("orders-0")
+    world.servers["orders-0"].status = replica().status
+    client.look()
+    client.ledger.close()
+    assert (client.is_on_replica, bool(closed)) == (True, reconnects)
+
+
 def test_reads_of_a_member_that_has_stepped_down_are_not_recorded(world, database):
     member = world.servers["orders-0"]
     member.tables["t"] = []
@@ -109,7 +123,7 @@ def trial(database, attempts, *, endpoint=SERVICE, reads=(), restarted=False, **
     ledger = SimpleNamespace(attempts=made)
     client = SimpleNamespace(endpoint=endpoint, table="t", ledger=ledger, pod="orders-1", error="refused")
     client.reads = [Read(endpoint.name, at, at + 0.1, as_bits(values)) for at, values in reads]
-    client.was_restarted = lambda: restarted
+    client.was_restarted, client.is_on_replica = lambda: restarted, False
     writes = ConcurrentWrites(database, None, "orders-0")
     writes.clients, writes.reader = [client], SimpleNamespace(reads={"other": []})
     fields = {"action": faults.KILL, "resumed": SimpleNamespace(member="orders-1"), **fields}
