@@ -146,9 +146,10 @@ class RedisSession(Client):
             key = self._key(table)
         except Inconclusive as error:
             raise SqlRefused(str(error)) from error  # nothing was written
-        # A write that a proxy delays must not create the list again after it was deleted.
-        if self.values(f"RPUSH{'X' * self.is_remote} {key} {seq:d}:{payload.hex()}") == ["0"]:
-            raise SqlRefused(f"{self}: the server does not have the key {key}")
+        # A write that a proxy delays must not create the list again after the trial has deleted it.
+        item = f"{key} {seq:d}:{payload.hex()}"
+        if not self.is_remote or self.values(f"RPUSHX {item}") == ["0"]:
+            self(f"RPUSH {item}")
         if wait := self._wait_for_replicas:
             try:
                 [replicas] = self.values(f"WAIT {wait:d} {WAIT_MILLISECONDS}")
