@@ -79,6 +79,8 @@ def discover(
         servers = _examine(cluster, engine, pods, None, listings)
         for namespace in sorted({_key(server.pod)[0] for server in servers}):
             local = [server for server in servers if _key(server.pod)[0] == namespace]
+            for named in (one for one in databases if (one.engine, one.namespace) == (engine, namespace)):
+                named.voters |= {name_of(s.pod) for s in local if s.status and not s.status.holds_data}
             databases += _databases(cluster, engine, local, None)
     return databases
 

@@ -75,10 +75,10 @@ class RedisDatabase(RestorableDatabase):
         in their own pods or in sidecars."""
         with self.session(primary_of(self)) as session:
             run_id = session.info()["run_id"]
-        members, managers = self.members(), self.managers()
+        members = self.members()
         for pod in self.cluster.resource("v1", "Pod").list(self.namespace):
             name = pod["metadata"]["name"]
-            for container in pod["spec"]["containers"] if name in {*members, *managers} else []:
+            for container in pod["spec"]["containers"] if name in {*members, *self.voters} else []:
                 is_server = name in members and container["name"] == self.container(name)
                 if is_server or not re.search("sentinel|26379", json.dumps(container), re.IGNORECASE):
                     continue

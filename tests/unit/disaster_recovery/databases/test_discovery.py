@@ -148,3 +148,10 @@ def test_a_witness_of_repmgr_is_a_voter(world, monkeypatch, witness):
         pod["spec"]["containers"][0]["env"] = [{"name": "REPMGR_NODE_TYPE", "value": node_type}]
     [database] = world.discover()
     assert (database.members(), database.managers()) == (["pg-0", "pg-1"], ["pg-witness-0"])
+
+
+def test_a_database_in_the_plan_keeps_the_voters_that_its_selector_leaves_out(world):
+    world.pod("orders-0", primary())
+    world.pod("watchers-0", replica(holds_data=False))
+    entry = NamedDatabase.model_construct(engine="Toy", namespace="shop", name="orders", selector={"app": "orders"})
+    assert [database.managers() for database in world.discover(entry)] == [["watchers-0"]]
