@@ -55,6 +55,8 @@ class HubEngine(ABC):
     unsupported: ClassVar[Mapping[Feature, str]] = {}
     """The reason for each feature that the engine does not have."""
     failover_remedy: ClassVar[str] = ""
+    resync_period: ClassVar[float] = 0.0
+    """The most seconds that the engine takes to notice drift, if no setting can shorten that."""
 
     def __init__(self, clusters: Mapping[str, Cluster]) -> None:
         self.clusters, self.plan = dict(clusters), Plan()

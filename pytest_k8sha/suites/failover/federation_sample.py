@@ -41,6 +41,12 @@ class Sample:
     namespace: str
     objects: list[Object] = field(default_factory=list)
     placement: Placement = field(default_factory=lambda: Placement(()))
+    delay: float = 0.0
+    """Seconds that are allowed in addition to the plan's limit."""
+
+    @property
+    def limit(self) -> float:
+        return self.plan.propagation.within + self.delay
 
     @property
     def plan(self) -> Plan:
@@ -113,7 +119,7 @@ class Sample:
         return f"{total} expected, but {' and '.join(states)}"
 
     def wait(self, lacks: Callable[[], str], began: float) -> Arrival:
-        return measure_arrival(lacks, began, self.plan.propagation.within)
+        return measure_arrival(lacks, began, self.limit)
 
     def wait_for_each(self, lacks: Callable[[str], str], began: float) -> dict[str, Arrival]:
         names = list(self.members)

@@ -35,7 +35,7 @@ _placement_trial = partial(trial, impact="exercise", causes=[Cause("federation-d
 
 def _judge_each(judge: Judge, sample: Sample, step: str, lacks: Callable[[str], str], began: float, code: str) -> bool:
     """Judges the time until each member has a state. Returns whether all of them reached it."""
-    arrivals, limit = sample.wait_for_each(lacks, began), sample.plan.propagation.within
+    arrivals, limit = sample.wait_for_each(lacks, began), sample.limit
     for name, arrival in arrivals.items():
         note = "" if arrival.after.bounded else sample.reported(name)
         judge_time(judge, f"{step} in cluster {name}", arrival, limit, code, note=note)
@@ -189,7 +189,7 @@ def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine) as sample:
         names, namespace = list(sample.members), sample.namespace
         sample.prepare(sample.difference, sample.submit(Placement(names, sample.overrides(names)), 2, runs=False))
-        began = clock.now()
+        sample.delay, began = sample.engine.resync_period, clock.now()
         for cluster in sample.members.values():
             note = cluster.resource("v1", "ConfigMap").patch(NOTE, {"data": {"cluster": "drift"}}, namespace)
             load = cluster.resource("apps/v1", "Deployment").patch(LOAD, {"spec": {"replicas": 1}}, namespace)
