@@ -4,7 +4,8 @@ versions: [v1.3.0]
 groups: [open-cluster-management.io]
 page: multi-cluster.md
 read: each ManagedCluster, Placement, ManagedClusterSetBinding, ManifestWork and ManifestWorkReplicaSet
-levels: [manifests, state]
+levels: [manifests, state, behaviour]
+ran: v1.3.1
 assumed:
   lost:
     is: [cluster.open-cluster-management.io/unreachable, cluster.open-cluster-management.io/unavailable]
@@ -18,6 +19,16 @@ assumed:
     is: PlacementSatisfied
     at: cluster/v1beta1/types_placement.go
     says: the condition of a Placement that has all the clusters that it asks for
+  work_conditions:
+    is: [Applied, Available, Degraded, Complete]
+    at: work/v1/types.go
+    says: Available means that the objects exist; only `conditionRules` set Degraded and Complete
+  work_set_label:
+    is: work.open-cluster-management.io/manifestworkreplicaset
+    at: work/v1alpha1/types_manifestworkreplicaset.go
+    says: the label of a work that has the namespace and name of its ManifestWorkReplicaSet, joined by a dot
 not_judged:
-- the objects inside a work, add-ons, and rollout strategies
-- its behaviour; the trials have an engine for it, but were not run against the real program
+- add-ons, and the health of the objects inside a work that has no `conditionRules`
+- the `resource` of a `resourceIdentifier`, and the size of a work
+- failover by a Placement; the trials write a ManifestWork for each member
+- the operator, and the drivers other than `csr` and `kube`, which were not run

@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, value_at
+from pytest_k8sha.extension import Cause, Problem, check, condition, labels_of, name_of, value_at
 from pytest_k8sha.suites.failover.federation_objects import judge_objects, unmet
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, RULES, WORK
 
@@ -27,12 +27,49 @@ def _member(member: Object, _: Scope) -> Iterator[Problem]:
         yield Problem("the hub does not accept it", "not-accepted", remedy=remedy)
 
 
-_PLACEMENT_REMEDY = "bind a ManagedClusterSet to its namespace, and make its predicates match enough available clusters"
+def _is_true(obj: Object, name: str) -> bool:
+    return condition(obj, name).get("status") == "True"
+
+
+def _placement(placement: Object, _: Scope) -> Iterator[Problem]:
+    if _is_true(placement, "PlacementMisconfigured"):
+        remedy = "correct the setting that the message of its condition PlacementMisconfigured names"
+        yield Problem("the hub rejects one of its settings", "condition:PlacementMisconfigured", remedy=remedy)
+    else:
+        remedy = "bind a ManagedClusterSet to its namespace, and make its predicates match enough available clusters"
+        yield from unmet(placement, "PlacementSatisfied", remedy=remedy)
+
+
+def _work(work: Object, _: Scope) -> Iterator[Problem]:
+    """Available means only that the objects exist. Those of a complete work, such as a Job, may be deleted."""
+    yield from unmet(work, "Applied") if _is_true(work, "Complete") else unmet(work, "Applied", "Available")
+    for manifest in value_at(work, "status.resourceStatus.manifests") or []:
+        if _is_true({"status": manifest}, "Degraded"):  # the work itself is degraded only if all of them are
+            name = "{kind}/{name}".format_map(manifest["resourceMeta"])
+            yield Problem(f"its conditionRules report {name} as degraded", f"degraded:{name}", remedy=f"repair {name}")
+
+
+def _work_set(work_set: Object, scope: Scope) -> Iterator[Problem]:
+    """ManifestworkApplied ignores the clusters that have no work yet, and is False once a complete Job is deleted."""
+    namespace = work_set["metadata"]["namespace"]
+    label = (f"{WORK}/manifestworkreplicaset", f"{namespace}.{name_of(work_set)}")
+    works = [work for work in scope.objects(WORK, "ManifestWork") if label in labels_of(work).items()]
+    is_complete = works and all(_is_true(work, "Complete") for work in works)
+    yield from unmet(work_set, "PlacementVerified", *([] if is_complete else ["ManifestworkApplied"]))
+    placements = scope.by_name(CLUSTER, "Placement", namespace)
+    for entry in value_at(work_set, "status.placementSummary") or []:
+        selected = value_at(placements.get(entry["name"]), "status.numberOfSelectedClusters") or 0
+        if (total := value_at(entry, "summary.total") or 0) < selected:
+            message = f"its rollout has reached {total} of the {selected} clusters of the Placement {entry['name']}"
+            remedy = "if the rollout does not advance, add conditionRules for Progressing, or use the strategy All"
+            yield Problem(message, "rollout-incomplete", remedy=remedy)
+
+
 _STATUS_RULES = {
     (CLUSTER, "ManagedCluster"): _member,
-    (CLUSTER, "Placement"): lambda placement, _: unmet(placement, "PlacementSatisfied", remedy=_PLACEMENT_REMEDY),
-    (WORK, "ManifestWork"): lambda work, _: unmet(work, "Applied", "Available"),
-    (WORK, "ManifestWorkReplicaSet"): lambda works, _: unmet(works, "PlacementVerified", "ManifestworkApplied"),
+    (CLUSTER, "Placement"): _placement,
+    (WORK, "ManifestWork"): _work,
+    (WORK, "ManifestWorkReplicaSet"): _work_set,
 }
 
 

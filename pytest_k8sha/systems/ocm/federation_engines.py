@@ -17,6 +17,7 @@ class OpenClusterManagement(HubEngine):
 
     name = "ocm"
     hub_resource = "manifestworks.work.open-cluster-management.io"
+    resync_period = 360.0  # the agent applies each work again after four to six minutes
     unsupported: ClassVar[Mapping[Feature, str]] = {
         "weights": "a Placement selects clusters, and does not divide replicas between them",
         "discovery": "only add-ons export Services",
