@@ -66,9 +66,9 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
         observation += "; the client stayed connected to a replica" * client.is_on_replica + f": {client.error}"
         code = "connected-to-replica" if client.is_on_replica else "endpoint-not-resumed"
         rule = "applications can write again within the objective"
-        judge.bad(subject, seen=observation, rule=rule, remedy=remedy, name=name, code=code)
+        judge.bad(subject, seen=observation, rule=rule, remedy=remedy, code=code)
         return f"more than {limit:g}"
-    thresholds.within(judge, subject, outage, limit, remedy, name=name, outage=True)
+    thresholds.within(judge, subject, outage, limit, remedy, outage=True)
     return str(outage)
 
 

@@ -100,7 +100,8 @@ class EndpointClient(_Client):
         try:
             self._write(self._session)
         except K8shaError as error:
-            self.error, self.is_on_replica = error.problem, isinstance(error, SqlRefused) and self._has_replica()
+            self.error = error.problem.partition("\n")[0]
+            self.is_on_replica = isinstance(error, SqlRefused) and self._has_replica()
             if self.is_on_replica and (self._database.clients_reconnect or self.endpoint.monitored):
                 self._session.close()
         else:
