@@ -140,7 +140,10 @@ def _name(change: Change) -> str:
 
 def _description(change: Change) -> str:
     if change.patch_field:
-        return f"Kustomize patch for {_name(change)}; in {change.managed_by}, add it to {change.patch_field}"
+        return (
+            f"Kustomize patch for {_name(change)}; in {change.managed_by}, add it to {change.patch_field}. If the same "
+            "Kustomization changes its name or namespace, write the original ones in the target"
+        )
     if change.action == "patch":
         return f"{change.patch_type} patch for {_name(change)}"
     return f"{change.action} {_name(change)}"

@@ -49,6 +49,13 @@ class DeploymentTool:
     """Lets `Cluster.apply` and the linter render its packages."""
     patch_field: Callable[[Mapping[str, Any]], str] = lambda _: ""
     """Where the source of an object takes a Kustomize patch; empty if it takes none."""
+    recreates_unchanged: Callable[[Mapping[str, Any]], bool] = lambda _: False
+    """Whether a change to any other object of its source recreates the object too."""
+    skips: Callable[[Mapping[str, Any], Mapping[str, Any]], bool] = lambda *_: False
+    """Whether the tool leaves an existing object as it is. It gets the manifest and the live object."""
+    with_options: Callable[[Mapping[str, Any], Mapping[str, Any], ObjectsOfKind], Mapping[str, Any]] = lambda m, *_: m
+    """Returns a manifest with the options that it inherits from the live object and from its source, as annotations.
+    ``keeps`` and the three functions about recreation get the result."""
 
 
 DEPLOYMENT_TOOLS: ExtensionPoint[DeploymentTool] = ExtensionPoint("DeploymentTool", DeploymentTool)
@@ -60,6 +67,11 @@ def managed_by(obj: Mapping[str, Any]) -> str:
     The object's controller comes first: operators copy the labels of their resource to the objects that they generate.
     """
     return _manager(obj)[0]
+
+
+def tools_of(obj: Mapping[str, Any]) -> list[DeploymentTool]:
+    """Returns the tools that applied a live object, since each ignores the annotations of the rest; all if none did."""
+    return [tool for tool in DEPLOYMENT_TOOLS if tool.source_of(obj)] or list(DEPLOYMENT_TOOLS)
 
 
 def _manager(obj: Mapping[str, Any]) -> tuple[str, str]:
@@ -76,7 +88,8 @@ def patch(obj: Mapping[str, Any], body: Any, patch_type: Literal["strategic", "m
     Custom resources do not support strategic merge patches. A JSON patch that addresses a list item by its index must
     begin with a ``test`` operation, because the list may have changed by the time that the patch is applied.
     """
-    return Change("patch", *_identity(obj), body, patch_type, *_manager(obj))
+    is_skipped = not controller(obj) and any(tool.skips(obj, obj) for tool in DEPLOYMENT_TOOLS if tool.source_of(obj))
+    return Change("patch", *_identity(obj), body, patch_type, *(("", "") if is_skipped else _manager(obj)))
 
 
 def create(manifest: Mapping[str, Any], like: Mapping[str, Any] | None = None) -> Change:

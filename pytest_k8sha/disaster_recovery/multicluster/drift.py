@@ -286,7 +286,7 @@ def compare(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override] 
             if expected is None or actual is None:
                 drift.append(Difference(other, first, key, how="missing" if actual is None else "extra"))
             elif expected != actual:
-                paths = differences(_untracked(expected), _untracked(actual))
+                paths = differences(untracked(expected), untracked(actual))
                 drift += [Difference(other, first, key, how="different", path=path) for path in paths]
     kept = [difference for difference in drift if not any(override.covers(difference) for override in overrides)]
     return kept + [difference for override in overrides for difference in override.broken(keyed)]
@@ -313,7 +313,7 @@ def at(value: Any, path: str) -> Any:
     return None
 
 
-def _untracked(obj: Object) -> Object:
+def untracked(obj: Object) -> Object:
     """Returns a copy without the labels and annotations that `DRIFT_RULES` exempt."""
     meta = dict(obj["metadata"])
     for part in ("labels", "annotations"):

@@ -3,7 +3,7 @@ source: https://argo-cd.readthedocs.io/en/stable/user-guide/resource_tracking/
 versions: []
 groups: [argoproj.io, toolkit.fluxcd.io]
 page: multi-cluster.md
-read: the labels and annotations by which they track objects, which are not drift
+read: the labels and annotations by which they track objects, which are not drift; the options that decide what they prune, skip and recreate
 assumed:
   argo_cd:
     is: [app.kubernetes.io/instance, argocd.argoproj.io/instance, argocd.argoproj.io/tracking-id, argocd.argoproj.io/installation-id]
@@ -14,5 +14,13 @@ assumed:
   recreation:
     is: [argocd.argoproj.io/sync-options, kustomize.toolkit.fluxcd.io/force]
     says: decide whether an object is deleted and created again instead of being updated
+  pruning:
+    is: [Prune=false, spec.syncPolicy.automated.prune, kustomize.toolkit.fluxcd.io/prune, spec.prune]
+    says: exempt an object from pruning; Argo CD also never prunes a CRD
+  skipping:
+    is: [argocd.argoproj.io/hook, kustomize.toolkit.fluxcd.io/ssa, kustomize.toolkit.fluxcd.io/reconcile]
+    says: can make the tool leave an existing object as it is
 not_judged:
+- the options of an Application or Kustomization in another cluster
+- HelmReleases and Helm charts with the real programs; fixes and changes were run with Kustomize sources
 - the sync status and suspension, which the systems Argo CD ApplicationSet and Flux judge

@@ -6,12 +6,21 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import group_of
-from pytest_k8sha.extension import DeploymentTool, annotations_of, labels_of, value_at
+from pytest_k8sha.extension import DeploymentTool, annotations_of, labels_of, name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.changes import ObjectsOfKind
 
-_KUSTOMIZE = "kustomize.toolkit.fluxcd.io"
+_KUSTOMIZE, _SYNC_OPTIONS = "kustomize.toolkit.fluxcd.io", "argocd.argoproj.io/sync-options"
+_FLUX_IGNORES = ("reconcile=disabled", "ssa=ignore")
+_ARGO_PATCH_FIELD = (
+    "spec.source.kustomize.patches, or to that field in the template of its ApplicationSet. With spec.sources, use the "
+    "entry that has the object. If the source has no kustomization.yaml, change its manifests or values instead"
+)
+
+
+def _annotated(obj: Mapping[str, Any], key: str, value: str) -> Mapping[str, Any]:
+    return {**obj, "metadata": {**obj["metadata"], "annotations": {**annotations_of(obj), key: value}}}
 
 
 def _application(obj: Mapping[str, Any]) -> str:
@@ -20,14 +29,53 @@ def _application(obj: Mapping[str, Any]) -> str:
     application, _, target = annotations_of(obj).get("argocd.argoproj.io/tracking-id", "").partition(":")
     if not (target.startswith(f"{group_of(obj)}/{obj['kind']}:") and target.endswith(f"/{obj['metadata']['name']}")):
         application = labels_of(obj).get("argocd.argoproj.io/instance", "")
-    writers = (entry.get("manager") for entry in obj["metadata"].get("managedFields") or [])
-    if not application and "argocd-controller" in writers:
+    if not application and _argo_wrote(obj):
         application = labels_of(obj).get("app.kubernetes.io/instance", "")
     return f"Argo CD Application {application}" if application else ""
 
 
+def _argo_wrote(obj: Mapping[str, Any]) -> bool:
+    return any(entry.get("manager") == "argocd-controller" for entry in obj["metadata"].get("managedFields") or [])
+
+
 def _sync_options(obj: Mapping[str, Any]) -> set[str]:
-    return set(map(str.strip, annotations_of(obj).get("argocd.argoproj.io/sync-options", "").split(",")))
+    return set(map(str.strip, annotations_of(obj).get(_SYNC_OPTIONS, "").split(",")))
+
+
+def _argo_options(manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind) -> Mapping[str, Any]:
+    """An Application cannot set ``Force``. By default, each sync deletes a hook before it creates it."""
+    options, name = _sync_options(manifest) | _sync_options(live), _application(live).rpartition(" ")[2]
+    for application in objects("argoproj.io", "Application"):
+        if name in {name_of(application), f"{application['metadata'].get('namespace')}_{name_of(application)}"}:
+            policy = value_at(application, "spec.syncPolicy") or {}
+            inherited = set(policy.get("syncOptions") or ()) - {"Force=true"}
+            if any(option.startswith("Prune=") for option in options):
+                inherited.discard("Prune=false")
+            automated = policy.get("automated")
+            if automated is not None and automated.get("enabled") is not False and not automated.get("prune"):
+                inherited.add("Prune=false")
+            options |= inherited
+    policies = [
+        annotations_of(manifest).get(f"{tool}/hook-delete-policy") for tool in ("argocd.argoproj.io", "helm.sh")
+    ]
+    deletes_first = not any(policies) or "beforehookcreation" in str(policies).lower().replace("-", "")
+    if name and _argo_hook(manifest) and deletes_first:
+        options = {"Force=true", "Replace=true"}
+    return _annotated(manifest, _SYNC_OPTIONS, ",".join(options))
+
+
+def _argo_skips(manifest: Mapping[str, Any], *_: object) -> bool:
+    return annotations_of(manifest).get("argocd.argoproj.io/hook") == "Skip"
+
+
+def _argo_hook(obj: Mapping[str, Any]) -> bool:
+    return not (_argo_skips(obj) or annotations_of(obj).keys().isdisjoint({"argocd.argoproj.io/hook", "helm.sh/hook"}))
+
+
+def _argo_keeps(obj: Mapping[str, Any]) -> bool:
+    """Argo CD does not track the CRDs that it applies, and so never prunes them."""
+    is_untracked = obj["kind"] == "CustomResourceDefinition" and _argo_wrote(obj) and not _application(obj)
+    return is_untracked or "Prune=false" in _sync_options(obj)
 
 
 def _argo_replaces(manifest: Mapping[str, Any]) -> bool:
@@ -41,9 +89,14 @@ def _argo_forces(manifest: Mapping[str, Any], *_: object) -> bool:
     return "Force=true" in options and "ServerSideApply=true" not in options
 
 
+def _flux_has(obj: Mapping[str, Any], *settings: str) -> bool:
+    """Whether a label or an annotation is one of the settings, such as ``prune=disabled``. Case does not matter."""
+    entries = {f"{key}={value}".lower() for read in (labels_of, annotations_of) for key, value in read(obj).items()}
+    return any(f"{_KUSTOMIZE}/{setting}" in entries for setting in settings)
+
+
 def _flux_source(obj: Mapping[str, Any]) -> str:
-    labels = labels_of(obj)
-    is_paused = (labels | annotations_of(obj)).get("kustomize.toolkit.fluxcd.io/reconcile") == "disabled"
+    labels, is_paused = labels_of(obj), _flux_has(obj, "reconcile=disabled")
     for controller, kind in (("helm", "HelmRelease"), ("kustomize", "Kustomization")):
         name, namespace = (labels.get(f"{controller}.toolkit.fluxcd.io/{key}") for key in ("name", "namespace"))
         if name and namespace and not (is_paused and kind == "Kustomization"):
@@ -52,43 +105,59 @@ def _flux_source(obj: Mapping[str, Any]) -> str:
 
 
 def _flux_patch_field(obj: Mapping[str, Any]) -> str:
-    is_helm = "helm.toolkit.fluxcd.io/name" in labels_of(obj)
-    return "spec.postRenderers[].kustomize.patches" if is_helm else "spec.patches"
+    return "spec.postRenderers[].kustomize.patches" if _is_helm(obj) else "spec.patches"
+
+
+def _is_helm(obj: Mapping[str, Any]) -> bool:
+    """helm-controller ignores the annotations of kustomize-controller."""
+    return "helm.toolkit.fluxcd.io/name" in labels_of(obj)
 
 
 def _flux_keeps(obj: Mapping[str, Any]) -> bool:
-    metadata = labels_of(obj) | annotations_of(obj)
-    if "helm.toolkit.fluxcd.io/name" in metadata:  # the CRDs in a chart's crds/ are not part of its release
-        return obj["kind"] == "CustomResourceDefinition" and "meta.helm.sh/release-name" not in metadata
-    return any(metadata.get(f"kustomize.toolkit.fluxcd.io/{key}") == "disabled" for key in ("prune", "reconcile"))
+    if _is_helm(obj):  # the CRDs in a chart's crds/ are not part of its release
+        return obj["kind"] == "CustomResourceDefinition" and "meta.helm.sh/release-name" not in annotations_of(obj)
+    return _flux_has(obj, "prune=disabled", *_FLUX_IGNORES)
 
 
-def _flux_forces(manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind) -> bool:
-    if "helm.toolkit.fluxcd.io/name" in labels_of(live):  # that controller ignores the annotation
-        return False
-    marks = (read(obj).get(f"{_KUSTOMIZE}/force") for obj in (manifest, live) for read in (labels_of, annotations_of))
-    return any(str(mark).lower() == "enabled" for mark in marks) or any(
-        value_at(obj, "spec.force") is True
-        and all(labels_of(live).get(f"{_KUSTOMIZE}/{key}") == obj["metadata"][key] for key in ("namespace", "name"))
-        for obj in objects(_KUSTOMIZE, "Kustomization")
-    )
+def _flux_skips(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
+    is_skipped = _flux_has(manifest, "ssa=ifnotpresent", *_FLUX_IGNORES) or _flux_has(live, *_FLUX_IGNORES)
+    return is_skipped and not _is_helm(live)
+
+
+def _flux_options(manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind) -> Mapping[str, Any]:
+    for obj in objects(_KUSTOMIZE, "Kustomization"):
+        if all(labels_of(live).get(f"{_KUSTOMIZE}/{key}") == obj["metadata"][key] for key in ("namespace", "name")):
+            for key, value, annotation in (("prune", False, "disabled"), ("force", True, "enabled")):
+                if value_at(obj, f"spec.{key}") is value:
+                    manifest = _annotated(manifest, f"{_KUSTOMIZE}/{key}", annotation)
+    return manifest
+
+
+def _flux_forces(manifest: Mapping[str, Any], live: Mapping[str, Any], _: ObjectsOfKind) -> bool:
+    return not _is_helm(live) and any(_flux_has(obj, "force=enabled") for obj in (manifest, live))
 
 
 DEPLOYMENT_TOOLS = [
     DeploymentTool(
         _application,
         reconciles=True,
-        keeps=lambda obj: "Prune=false" in _sync_options(obj),
-        is_hook=lambda obj: "argocd.argoproj.io/hook" in annotations_of(obj),
+        keeps=_argo_keeps,
+        is_hook=_argo_hook,
         always_recreates=_argo_replaces,
         recreates_if_invalid=_argo_forces,
-        patch_field=lambda _: "spec.source.kustomize.patches, if the source has a kustomization.yaml",
+        patch_field=lambda _: _ARGO_PATCH_FIELD,
+        recreates_unchanged=lambda obj: _argo_replaces(obj) and "ApplyOutOfSyncOnly=true" not in _sync_options(obj),
+        skips=_argo_skips,
+        with_options=_argo_options,
     ),
     DeploymentTool(
         _flux_source,
         reconciles=True,
         keeps=_flux_keeps,
+        is_hook=lambda obj: _is_helm(obj) and "helm.sh/hook" in annotations_of(obj),
         recreates_if_invalid=_flux_forces,
         patch_field=_flux_patch_field,
+        skips=_flux_skips,
+        with_options=_flux_options,
     ),
 ]

@@ -9,11 +9,13 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.changes import tools_of
 from pytest_k8sha.clusters.kube.objects import group_of, labels_of, name_of, value_at
 from pytest_k8sha.clusters.providers.twin import redaction
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS
 from pytest_k8sha.core.errors import ApiError, KindNotServed
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.multicluster.drift import untracked
 from pytest_k8sha.rules.workloads.admission_requests import Request
 from pytest_k8sha.whatif.change import merging, recreation
 from pytest_k8sha.whatif.change.effects import SERVED_ELSEWHERE, Effect, harmful, of_object, skipped, unknown
@@ -87,6 +89,9 @@ class Applier:
         try:
             write = partial(self._write, kind, manifest, base)
             verb = eventually(write, accept=lambda _: True, what=f"{key} is applied", timeout=_TIMEOUT)
+        except _Skipped:
+            yield skipped(key, "it is not updated, because an annotation tells its deployment tool to skip it")
+            return
         except _Rejected as error:
             is_redacted = not merging.contains(redacted(manifest), without_delay(manifest))
             reads_values = key.group in self.custom_groups or "redacted-" in str(error)
@@ -149,7 +154,10 @@ class Applier:
             return "created"
         if manifest == base:
             return ""
-        previous = base or (merging.last_applied(original) if original else None)
+        if any(tool.skips(manifest, live) for tool in tools_of(original or live)):
+            raise _Skipped
+        recorded = merging.last_applied(original) if original else None
+        previous = base or (recorded and untracked(recorded))
         if not self.originals:
             desired = merging.with_placeholders_of(live, redacted(base or manifest), desired)
         is_contained = merging.contains(original, manifest) if original else merging.contains(live, desired)
@@ -170,16 +178,17 @@ class Applier:
 
     def _update(self, kind: Kind, manifest: Object, live: Object, body: Object, *, differs: bool) -> str:
         key = Key.of(manifest)
+        original = self.originals.get(key, live)
         try:
             stored = live if body == live else self._send("PUT", kind.path(key.namespace, key.name), body)
         except _Invalid as error:
-            if "redacted-" in str(error) or not recreation.if_invalid(manifest, live, self.source):
+            if "redacted-" in str(error) or not recreation.if_invalid(manifest, original, self.source):
                 raise
             self._recreate(kind, manifest, live)
             return "recreated"
         if not differs and merging.declared(stored) == merging.declared(live):
             return ""
-        if recreation.always(manifest):
+        if recreation.always(manifest, original, self.source):
             self.recreated.add(key)
         return "recreated" if key in self.recreated else "changed"
 
@@ -189,6 +198,7 @@ class Applier:
         stays = key.kind in _FINALIZED or key.group in self.custom_groups
         if refusal := self.delete(live, dry_run=stays):
             raise _Rejected(refusal)
+        self.changed.add(key)
         self.recreated.add(key)
         try:
             self._send("POST", kind.path(key.namespace), redacted(manifest), dry_run=stays)
@@ -226,6 +236,10 @@ class Applier:
                 for hook in configuration.get("webhooks") or ():
                     if request.matched_by(hook) is not False:
                         yield hook["name"]
+
+
+class _Skipped(Exception):
+    """The deployment tool does not apply a manifest."""
 
 
 class _Rejected(Exception):

@@ -23,8 +23,9 @@ _LOST_WITH = {
     "Service": ", and loses its assigned addresses",
 }
 _KEEP_OBJECT = (
-    "keep the values of its immutable fields, and remove the option that forces its replacement; if the deletion is "
-    "intended, back up its data and record it with `k8sha accept`"
+    "keep the values of its immutable fields. Pause the deployment tool, remove the option that forces its replacement "
+    "from both the manifest and the live object, and resume. If the deletion is intended, back up its data and record "
+    "it with `k8sha accept`"
 )
 
 

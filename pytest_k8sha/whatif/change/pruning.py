@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.changes import DEPLOYMENT_TOOLS, managed_by
+from pytest_k8sha.clusters.kube.changes import managed_by, tools_of
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of, owner_of, value_at
 from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.changes import ObjectsOfKind
     from pytest_k8sha.clusters.kube.resources import Object
 
 _PLAIN_KINDS = {
@@ -29,17 +31,20 @@ class Pruning(NamedTuple):
     scope: str
     deleted: list[Key]
     kept: list[Key]
-    """In the scope, but exempt by an annotation."""
+    """In the scope, but exempt by an annotation or by a setting of its source."""
 
 
 def is_hook(obj: Object) -> bool:
-    return any(tool.is_hook(obj) for tool in DEPLOYMENT_TOOLS)
+    return any(tool.is_hook(obj) for tool in tools_of(obj))
 
 
-def plan(live: Mapping[Key, Object], desired: Collection[Key], base: Mapping[Key, Object] | None) -> Pruning:
+def plan(live: Mapping[Key, Object], desired: Mapping[Key, Object], base: Mapping[Key, Object] | None) -> Pruning:
+    """An object is kept only if its source exempts it both before and after the change."""
     scope, candidates = _derived(live, desired) if base is None else ("the objects of the base", base)
-    missing = {key: live.get(key, obj) for key, obj in candidates.items() if key not in desired and not is_hook(obj)}
-    kept = [key for key, obj in missing.items() if _is_kept(obj)]
+    missing = {key: live.get(key, obj) for key, obj in candidates.items() if key not in desired}
+    missing = {key: obj for key, obj in missing.items() if not is_hook(obj)}
+    states = [_by_kind(live), _by_kind({**live, **desired})]
+    kept = [key for key, obj in missing.items() if all(_is_kept(obj, objects) for objects in states)]
     return Pruning(scope, sorted(missing.keys() - kept), kept)
 
 
@@ -101,7 +106,9 @@ def _source(obj: Object) -> str:
     return managed_by(obj) or (f"ApplySet {apply_set}" if apply_set else "")
 
 
-def _is_kept(obj: Object) -> bool:
-    """A tool ignores the annotations of other tools."""
-    tools = [tool for tool in DEPLOYMENT_TOOLS if tool.source_of(obj)]
-    return any(tool.keeps(obj) for tool in tools or DEPLOYMENT_TOOLS)
+def _by_kind(objects: Mapping[Key, Object]) -> ObjectsOfKind:
+    return cache(lambda group, kind: [obj for key, obj in objects.items() if key[:2] == (group, kind)])
+
+
+def _is_kept(obj: Object, objects: ObjectsOfKind) -> bool:
+    return any(tool.keeps(tool.with_options(obj, obj, objects)) for tool in tools_of(obj))

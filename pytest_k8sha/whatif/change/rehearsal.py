@@ -17,7 +17,7 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.bare_copy import UsedCopy
-from pytest_k8sha.whatif.change import manifests, merging, pruning, settling
+from pytest_k8sha.whatif.change import manifests, merging, pruning, recreation, settling
 from pytest_k8sha.whatif.change.applying import DATA, Applier, redacted, with_valid_data, without_delay
 from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
 from pytest_k8sha.whatif.change.manifests import Key, index
@@ -64,6 +64,7 @@ def rehearse(
             result.applied.append(skipped("redacted values", reason))
         workloads = settling.Progress(twin.client).objects
         _apply(applier, result, desired, previous)
+        result.recreated.update(recreation.along_with([*result.changed, *plan.deleted], desired, live, source))
         differences = provider.about(twin.state).differences
         result.applied += [skipped("the copy", f"it differs from the cluster: {text}") for text in differences]
         settle(twin, source, result, workloads, _prune(applier, result))

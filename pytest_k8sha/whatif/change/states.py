@@ -66,7 +66,7 @@ class Rehearsal:
     changed: set[Key] = field(default_factory=set)
     """The objects that were created or updated."""
     recreated: set[Key] = field(default_factory=set)
-    """Those of them that the deployment tool deletes first."""
+    """The objects that the deployment tool deletes and creates again."""
     custom_groups: set[str] = field(default_factory=set)
     data: dict[Key, Object] = field(default_factory=dict)
     """The Secrets and ConfigMaps with keys in the manifests, redacted."""

@@ -114,13 +114,15 @@ def test_a_fix_that_leaves_a_finding_is_partial() -> None:
         ({"annotations": HELM, "labels": RELEASE}, "spec.postRenderers[].kustomize.patches"),
         ({"labels": KUSTOMIZATION}, "spec.patches"),
         ({"annotations": {TRACKING: "store:apps/Deployment:shop/api"}}, "spec.source.kustomize.patches"),
+        ({"annotations": {TRACKING: "store:apps/Deployment:shop/api"}}, "the template of its ApplicationSet"),
     ],
 )
 def test_a_managed_workload_gets_a_kustomize_patch_and_no_command(metadata: Object, field: str) -> None:
     record(deployment(**metadata))
     k8sha("fix", "--out=fixes")
     [patch] = Path("fixes/east").glob("*.kustomize.yaml")
-    assert field in patch.read_text()
+    comments = patch.read_text().replace("\n# ", " ")
+    assert (field in comments, "write the original ones in the target" in comments) == (True, True)
     assert {entry["target"]["name"] for entry in yaml.safe_load(patch.read_text())["patches"]} == {"api"}
     assert not [line for line in k8sha("fix").splitlines() if line and not line.startswith("#")]
 

@@ -243,7 +243,8 @@ FLUX, SYNC = "kustomize.toolkit.fluxcd.io", "argocd.argoproj.io/sync-options"
 def test_recreation_follows_the_deployment_tool(marks, if_invalid, always):
     service = obj("web", labels=marks, annotations=marks)
     source = state(**{f"kustomizations.{FLUX}": [obj("forced", "Kustomization", spec={"force": True})]}).snapshot
-    assert (recreation.if_invalid(service, service, source), recreation.always(service)) == (if_invalid, always)
+    arguments = (service, service, source)
+    assert (recreation.if_invalid(*arguments), recreation.always(*arguments)) == (if_invalid, always)
 
 
 @pytest.mark.parametrize(("kind", "fails"), [("Service", True), ("StatefulSet", True), ("RoleBinding", False)])

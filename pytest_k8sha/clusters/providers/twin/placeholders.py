@@ -23,7 +23,7 @@ _SLEEP = re.compile(r"(/usr)?(/bin/)?sleep( \d{1,5}s?| infinity)?")
 _PUBLIC_FLAG = re.compile(r"--((en|dis)able-admission-plugins|authorization-mode|feature-gates|runtime-config|nodes)")
 _PUBLIC_ANNOTATION = re.compile(
     r"([^/]+\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|k8sha\.dev)/.*"
-    r"|(.*/)?(release-name|release-namespace|resource-policy|tracking-id|sync-options|hook|prune|inject|owner|team)"
+    r"|(.*/)?(release-name|release-namespace|resource-policy|tracking-id|sync-options|hook|prune|ssa|inject|owner|team)"
 )
 _VERBATIM_ANNOTATION = re.compile(r"(scheduler\.alpha\.kubernetes\.io|k8sha\.dev)/.*|kubernetes\.io/limit-ranger")
 _WORDS = re.compile(r"[\w.,:/=*+-]{0,512}")

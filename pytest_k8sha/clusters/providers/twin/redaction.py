@@ -45,7 +45,7 @@ _FREE_FORM = frozenset({"parameters", "volumeAttributes", "options", "attachment
 _SECRET_FIELD = re.compile(r"data|.*Data|value|values.*|.*Values|vars|variables|substitute")
 _KNOWN_FIELD = re.compile(
     r"selector|(label|namespace|peer|pod|workload)Selector|matchExpressions|requirements|(startupT|t)aints|tolerations|affinity"
-    r"|topologySpreadConstraints|ownerReferences|accessModes"
+    r"|topologySpreadConstraints|ownerReferences|accessModes|syncOptions"
     r"|.*[nN]ode(Label)?Selector(s|Terms)?|nodeAffinity|allowedTopologies"
 )
 _POD_FIELD = re.compile(
