@@ -17,7 +17,7 @@ rules:
   resources: [clonesets, daemonsets, statefulsets]
   verbs: [get, list, watch]
 - apiGroups: [argoproj.io]
-  resources: [applicationsets, clusterworkflowtemplates, cronworkflows, rollouts, workflowtemplates]
+  resources: [applications, applicationsets, clusterworkflowtemplates, cronworkflows, rollouts, workflowtemplates]
   verbs: [get, list, watch]
 - apiGroups: [capsule.clastix.io]
   resources: [capsuleconfigurations, globaltenantresources, tenants]

@@ -103,9 +103,12 @@ class Fleet:
 
     def start(self, name: str, *arguments: str) -> None:
         """Starts or restarts a program from PATH. Its proxy for other hosts is a closed port of this machine."""
+        self.spawn(name, [program(name), f"--kubeconfig={self.hub.state.kubeconfig}", *arguments])
+
+    def spawn(self, name: str, argv: Sequence[str | Path], **variables: str) -> None:
+        """Like `start`, for a whole command line."""
         self.stop(name)
-        env = {"HOME": str(self.home.base), **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "127.0.0.1:1")}
-        argv = [program(name), f"--kubeconfig={self.hub.state.kubeconfig}", *arguments]
+        env = {"HOME": str(self.home.base), **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "127.0.0.1:1"), **variables}
         self.programs[name] = processes.start(argv, log=self.home.base / f"{name}.log", env=env, die_with_parent=True)
 
     def stop(self, name: str) -> None:
@@ -144,10 +147,12 @@ class Fleet:
 
 
 @contextmanager
-def kept_fleet(base: Path) -> Iterator[Fleet]:
+def kept_fleet(base: Path, *, only: Object | None = None) -> Iterator[Fleet]:
+    """With ``only``, the fleet has just the hub, with these options."""
     home = Home(base)
     clusters: Object = {"hub": {"provider": "local", "nodes": 0, "controller-manager-args": [HUB_CONTROLLERS]}}
     clusters |= {name: {"provider": "local", "nodes": 2, "node-grace": 120} for name in MEMBERS}
+    clusters = clusters if only is None else {"hub": {"provider": "local", **only}}
     options = {"audit": "none", "leader-elect": False, "start-timeout": 400}
     (home.work / "fleet.yaml").write_text(json.dumps({"clusters": {name: c | options for name, c in clusters.items()}}))
     with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:

@@ -5,7 +5,7 @@ from pytest_k8sha.extension import AddOn, Lazy, LintSupport, ReadRule, Singleton
 SYSTEM = System(
     "Argo CD ApplicationSet",
     __name__,
-    reads=[ReadRule("argoproj.io", ["applicationsets"], ["failover"])],
+    reads=[ReadRule("argoproj.io", ["applications", "applicationsets"], ["failover"])],
     provides=[
         AddOn(singleton_programs=[SingletonProgram("dex", "rundex")]),  # Argo CD gives it an in-memory database
         Lazy("Check", ".checks:CHECKS"),

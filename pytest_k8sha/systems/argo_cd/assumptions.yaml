@@ -1,10 +1,11 @@
 system: Argo CD ApplicationSet
 source: https://github.com/argoproj/argo-cd
-versions: [v3.5.1]
+versions: [v3.4.3, v3.5.1]
 groups: [argoproj.io]
 page: multi-cluster.md
-read: the generators, the template and the status of each ApplicationSet
-levels: [manifests, state]
+read: the generators, the template and the status of each ApplicationSet; the status of its Applications
+levels: [manifests, state, behaviour]
+ran: v3.4.3
 assumed:
   cluster_parameters:
     is: [name, nameNormalized, server, project, metadata]
@@ -20,5 +21,5 @@ assumed:
     says: a project admits an Application outside the controller's namespace only if this field matches
 not_judged:
 - the parameters of generators other than list and clusters
-- Applications that no ApplicationSet generates, and the status of Argo CD before 2.12
-- its behaviour; the trials have an engine for it, but were not run against the real program
+- Applications that no ApplicationSet generates
+- whether the application controller still runs; without it, each Application keeps its last status

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import owner_of
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, value_at
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, unmet
@@ -22,27 +23,32 @@ _GENERATE_ON_DEMAND = {"pullRequest", "scmProvider", "plugin", "matrix", "merge"
 _check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
-def _applications(application_set: Object, _: Scope) -> Iterator[Problem]:
-    """Since Argo CD 2.12, the status of an ApplicationSet has the state of its Applications."""
+def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
+    """``status.resources`` has the state of each Application only as of the last change to the ApplicationSet."""
     if problems := list(unmet(application_set, "ResourcesUpToDate")):
         yield from problems
         return
-    applications, pending = value_at(application_set, "status.resources") or [], []
+    listed = {entry["name"] for entry in value_at(application_set, "status.resources") or []}
+    applications = {
+        name: application
+        for name, application in scope.by_name(GROUP, "Application", application_set["metadata"]["namespace"]).items()
+        if name in listed or owner_of(application).get("uid", "") == application_set["metadata"].get("uid")
+    }
     generators = {name for generator in application_set["spec"]["generators"] for name in generator}
     if not applications and not generators & _GENERATE_ON_DEMAND:
         remedy = "make the selector of its generator match the labels of the cluster Secrets, or correct its path"
-        yield Problem("its status lists no Application", "no-applications", remedy=remedy)
-    for application in applications:
-        name, sync, health = application["name"], application.get("status"), value_at(application, "health.status")
+        yield Problem("it has no Application", "no-applications", remedy=remedy)
+        return
+    pending = listed - applications.keys()
+    for name, application in applications.items():
+        sync, health = (value_at(application, f"status.{part}.status") for part in ("sync", "health"))
         if sync in {"OutOfSync", "Unknown"} or health in {"Degraded", "Missing"}:
             message = f"its Application {name} has the sync status {sync} and the health {health}"
             yield Problem(message, f"not-synced:{name}")
         elif (sync, health) != ("Synced", "Healthy"):
-            pending.append(name)
-    if value_at(application_set, "status.resourcesCount") not in {None, len(applications)}:
-        raise NoStatus(f"its status lists only the first {len(applications)} of its Applications")
+            pending.add(name)
     if pending:
-        raise NoStatus(f"Argo CD does not report yet that these Applications are healthy: {', '.join(pending)}")
+        raise NoStatus(f"Argo CD does not report yet that these Applications are healthy: {', '.join(sorted(pending))}")
 
 
 def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:

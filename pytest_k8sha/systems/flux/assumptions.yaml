@@ -1,10 +1,11 @@
 system: Flux
 source: https://github.com/fluxcd/kustomize-controller
-versions: [v1.9.4]
+versions: [v1.8.5, v1.9.4]
 groups: [toolkit.fluxcd.io]
 page: multi-cluster.md
 read: the dependencies, the target cluster and the status of each Kustomization and HelmRelease; the status of each GitRepository
-levels: [manifests, state]
+levels: [manifests, state, behaviour]
+ran: v1.8.5
 assumed:
   remote_cluster:
     is: kubeConfig
@@ -20,4 +21,4 @@ assumed:
     says: a release is stored in this namespace or that of the HelmRelease, whatever its `targetNamespace`
 not_judged:
 - sources other than GitRepository, and what a release deploys
-- its behaviour; the trials have an engine for it, but were not run against the real program
+- the behaviour of helm-controller; only kustomize-controller and the GitRepository controller of source-controller were run

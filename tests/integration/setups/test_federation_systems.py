@@ -43,7 +43,7 @@ CRDS = {
         "ReplicaSchedulingPreference",
     ),
     ocm.SYSTEM: ("ocm", "ManagedCluster", "ManagedClusterSetBinding", "Placement", "ManifestWork"),
-    argo_cd.SYSTEM: ("argo-cd", "ApplicationSet"),
+    argo_cd.SYSTEM: ("argo-cd", "ApplicationSet", "Application"),
     flux.SYSTEM: ("flux", "Kustomization"),
 }
 GOOD = Mutant(title="the good set-up", checks=["AVL-ALL-000"], name="good")

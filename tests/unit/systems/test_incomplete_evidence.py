@@ -233,6 +233,29 @@ def test_an_overridden_template_is_skipped(line: str, verdict: Verdict) -> None:
     assert GoodCluster("argo_cd", "  template:", f"{line}\n  template:").verdict(argo_cd.check_settings) is verdict
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "verdict"),
+    [
+        ("name: web-west}", "name: web-west, status: OutOfSync}", PASSED),
+        ("{sync: {status: Synced}", "{sync: {status: OutOfSync}", FAILED),
+        ("{status: Healthy}", "{status: Progressing}", INCONCLUSIVE),
+        ("name: web-west}", "name: web-north}", INCONCLUSIVE),
+        ("  - {kind: Application, name: web-", "  - {kind: Application, name: old-", FAILED),
+    ],
+)
+def test_the_state_of_an_application_is_read_from_itself(old: str, new: str, verdict: Verdict) -> None:
+    """Argo CD does not keep the copy in the status of the ApplicationSet up to date."""
+    assert GoodCluster("argo_cd", old, new).verdict(argo_cd.check_status) is verdict
+
+
+def test_an_application_that_the_status_does_not_list_yet_is_found_by_its_owner() -> None:
+    cluster = GoodCluster("argo_cd")
+    cluster.first("ApplicationSet")["status"]["resources"] = []
+    cluster.first("ApplicationSet")["metadata"]["uid"] = "web"
+    cluster.first("Application")["metadata"]["ownerReferences"] = [{"uid": "web", "controller": True}]
+    assert cluster.verdict(argo_cd.check_status) is PASSED
+
+
 @pytest.mark.parametrize(("old", "new"), [("kind: ConfigMap", "kind: Secret"), (":8443", ":{{ port }}")])
 def test_a_missing_or_templated_file_is_listed(old: str, new: str) -> None:
     """The result names the ConfigMap."""
