@@ -91,7 +91,7 @@ def test_the_mutant_fails(hub: Cluster, system: System, mutant: Mutant) -> None:
 
 @pytest.mark.parametrize("name", ["kubefed", "ocm", "argo-cd", "flux"])
 def test_the_real_crds_accept_the_objects_of_a_trial(hub: Cluster, lab: Lab, name: str) -> None:
-    """These four engines are not run. One cluster plays the hub and both members."""
+    """Needs none of the programs. One cluster plays the hub and both members."""
     lab.install_crds("kubefed", "FederatedConfigMap")
     engine = known()[name](dict.fromkeys(("east", "west"), hub))
     assert isinstance(engine, HubEngine)
