@@ -4,19 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.disaster_recovery.databases.engine import Server
 from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.read_anomalies import Read, as_bits
 from pytest_k8sha.faults.probes.stores import TIMEOUT, SqlRefused
 from pytest_k8sha.faults.probes.writes import Outcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint
-    from pytest_k8sha.disaster_recovery.databases.engine import Session
+    from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Session
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
     from pytest_k8sha.faults.probes.ledger import Ledger
 
@@ -72,7 +73,9 @@ class EndpointClient(_Client):
         self._container = self._container_id()
         with closing(database.session(primary)) as session:
             self._write(session)
-        for session in database.client_sessions(self.pod, self.endpoint, self.table):
+        login = replace(database.login, host=self.endpoint.host, port=self.endpoint.port)
+        server = Server(database.cluster, database.namespace, self.pod, database.container(self.pod), login)
+        for session in database.client_sessions(server, self.endpoint, self.table, TIMEOUT):
             try:
                 if not read_numbers(session, self.endpoint.name, self.table).values:
                     raise Inconclusive("it does not return what was written to the primary")

@@ -19,6 +19,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.clients import EndpointClient, PrimaryReader, client_pod
+from pytest_k8sha.disaster_recovery.databases.endpoints import endpoints_of
 from pytest_k8sha.disaster_recovery.databases.operators import await_primary, primary_of, read_table
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.faults.probes.interval import Interval
@@ -29,7 +30,7 @@ from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, find_split
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint
+    from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
     from pytest_k8sha.faults.probes.loss import Loss
 
@@ -114,7 +115,7 @@ class ConcurrentWrites:
                     raise Inconclusive(f"test writes would make the replica {member} diverge: {setting}")
         names, token = self.system.members(), nonce("k8sha").replace("-", "_")
         database = self.system if self.as_application and isinstance(self.system, PodDatabase) else None
-        endpoints = database.endpoints() if database else []
+        endpoints = endpoints_of(database) if database else []
         tables = [f"{token}_{number}" for number in range(len(names) + len(endpoints))]
         self._tables.enter_context(self.system.temporary_tables(tables))
         with Measurement() as measurement:

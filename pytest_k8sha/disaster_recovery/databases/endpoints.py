@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.services import READ, WRITE, role_of_name, services_of
 
 if TYPE_CHECKING:
@@ -16,33 +16,21 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 
-@dataclass(frozen=True)
-class Endpoint:
-    """An address for writes. ``name`` is for reports."""
-
-    name: str
-    host: str
-    port: int
-    is_proxy: bool = False
-    """Whether it may be a proxy. A proxy may send reads to replicas."""
-    monitored: str = ""
-    """If set, ``host`` lists the addresses of Sentinels, and this is their name for the database."""
-
-    @classmethod
-    def of_service(cls, name: str, namespace: str, port: int, *, is_proxy: bool) -> Endpoint:
-        """``name`` may be ``NAME.NAMESPACE``."""
-        host = f"{name}.svc" if "." in name else f"{name}.{namespace}.svc"
-        return cls(f"Service {name}:{port}", host, port, is_proxy)
-
-
-def discover_endpoints(database: PodDatabase) -> list[Endpoint]:
-    """Returns the Services for writes, and those of the pools and proxies in the database's namespace."""
+def endpoints_of(database: PodDatabase) -> list[Endpoint]:
+    """Returns those that the plan names. Otherwise returns the Services for writes, those of the pools and proxies in
+    the database's namespace, and its Sentinels."""
+    if database.named_endpoints is not None:
+        named = (address.partition(":") for address in database.named_endpoints)
+        return [Endpoint.of_service(name, database.namespace, int(port), is_proxy=True) for name, _, port in named]
+    if not database.engine.proxies:
+        return []
     services = services_of(database)
     for_writes = [service for service in services if service.role == WRITE]
     if not for_writes and any(status.component for status in database.statuses()[0].values()):
         for_writes = [service for service in services if not service.role and len(service.endpoints) > 1][:1]
     direct = [Endpoint.of_service(one.name, database.namespace, one.port, is_proxy=False) for one in for_writes]
-    return [*direct, *_proxies(database, {database.name, *(service.name for service in services)})]
+    proxies = _proxies(database, {database.name, *(service.name for service in services)})
+    return [*direct, *proxies, *database.sentinel_endpoints()]
 
 
 def _proxies(database: PodDatabase, names: set[str]) -> Iterator[Endpoint]:

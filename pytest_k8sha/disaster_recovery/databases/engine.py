@@ -58,6 +58,25 @@ class Server:
 
 
 @dataclass(frozen=True)
+class Endpoint:
+    """An address for writes. ``name`` is for reports."""
+
+    name: str
+    host: str
+    port: int
+    is_proxy: bool = False
+    """Whether it may be a proxy. A proxy may send reads to replicas."""
+    monitored: str = ""
+    """If set, ``host`` lists the addresses of Sentinels, and this is their name for the database."""
+
+    @classmethod
+    def of_service(cls, name: str, namespace: str, port: int, *, is_proxy: bool) -> Endpoint:
+        """``name`` may be ``NAME.NAMESPACE``."""
+        host = f"{name}.svc" if "." in name else f"{name}.{namespace}.svc"
+        return cls(f"Service {name}:{port}", host, port, is_proxy)
+
+
+@dataclass(frozen=True)
 class Status:
     """What a server reports about itself."""
 

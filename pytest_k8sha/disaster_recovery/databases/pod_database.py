@@ -17,7 +17,6 @@ from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaErro
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.database import Connection, primary_of
-from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint, discover_endpoints
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.faults.probes.stores import TIMEOUT, SqlRefused
 from pytest_k8sha.faults.probes.writes import Outcome, Record
@@ -26,7 +25,7 @@ from pytest_k8sha.rules.workloads.model import is_terminated
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.disaster_recovery.databases.engine import Engine, Replication, Session, Status
+    from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Engine, Replication, Session, Status
 
 STATEMENT_TIMEOUT = 30.0
 """Seconds for a request that is not part of a measurement."""
@@ -115,20 +114,13 @@ class PodDatabase:
         server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
         return self.engine.connect(server, timeout)
 
-    def endpoints(self) -> list[Endpoint]:
-        """Returns the addresses through which applications write."""
-        if self.named_endpoints is None:
-            return discover_endpoints(self) if self.engine.proxies else []
-        services = (address.partition(":") for address in self.named_endpoints)
-        return [Endpoint.of_service(name, self.namespace, int(port), is_proxy=True) for name, _, port in services]
+    def sentinel_endpoints(self) -> list[Endpoint]:
+        """Returns the endpoints whose clients ask for the address of the primary."""
+        return []
 
-    def client_sessions(self, member: str, endpoint: Endpoint, table: str) -> Iterator[Session]:  # noqa: ARG002
-        """Yields a session from a member's container to an endpoint for each login to try. The caller closes them."""
-        yield self.engine.connect(self.through(member, endpoint), TIMEOUT)
-
-    def through(self, member: str, endpoint: Endpoint) -> Server:
-        login = replace(self.login, host=endpoint.host, port=endpoint.port)
-        return Server(self.cluster, self.namespace, member, self.container(member), login)
+    def client_sessions(self, server: Server, endpoint: Endpoint, table: str, timeout: float) -> Iterator[Session]:  # noqa: ARG002
+        """Yields a session for each login to try. ``server`` has the endpoint's address. The caller closes them."""
+        yield self.engine.connect(server, timeout)
 
     def statuses(self) -> tuple[dict[str, Status], dict[str, str]]:
         """Returns the status of each member that responds, and the error of each that does not."""

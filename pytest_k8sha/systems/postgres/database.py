@@ -13,7 +13,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.engine import Login
+from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Login, Session
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, PodDatabase, group_of
 from pytest_k8sha.extension import DatabaseOperator, Engine, labels_of
 from pytest_k8sha.faults.probes.stores import SqlStore
@@ -26,7 +26,6 @@ from pytest_k8sha.systems.postgres.tables import read_server
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-    from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint
     from pytest_k8sha.extension import Cluster, Object, Outcome, Record, Replication, Server, Status
 
 
@@ -87,14 +86,14 @@ class PostgresDatabase(RestorableDatabase):
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> PostgresSession:
         return PostgresSession(self.sql(member, timeout=timeout))
 
-    def client_sessions(self, member: str, endpoint: Endpoint, table: str) -> Iterator[PostgresSession]:
+    def client_sessions(self, server: Server, endpoint: Endpoint, table: str, timeout: float) -> Iterator[Session]:  # noqa: ARG002
         """Most operators let the superuser log in only over the Unix socket. The second login is a temporary role."""
-        server, password = self.through(member, endpoint), token_hex(16)
-        yield PostgresSession.connect(server, TIMEOUT)
+        yield PostgresSession.connect(server, timeout)
+        password = token_hex(16)
         self.cluster.run.secrets.add(password)
         with closing(self.session(operators.primary_of(self))) as session:
             session.create_role(table, password)
-        yield PostgresSession.connect(replace(server, login=replace(server.login, user=table)), TIMEOUT, password)
+        yield PostgresSession.connect(replace(server, login=replace(server.login, user=table)), timeout, password)
 
     def is_dump_source(self) -> bool:
         """In a Citus cluster only the coordinator is: applications and their dumps never connect to another group."""

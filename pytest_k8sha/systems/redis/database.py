@@ -12,11 +12,10 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
-from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint
+from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
 from pytest_k8sha.extension import Engine, K8shaError, Object, Server, SqlRefused, Status
-from pytest_k8sha.faults.probes.stores import TIMEOUT
 from pytest_k8sha.systems.redis import dumps
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
@@ -34,19 +33,18 @@ class RedisDatabase(RestorableDatabase):
         server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
         return RedisSession(server, timeout, self.wait_for_replicas)
 
-    def endpoints(self) -> list[Endpoint]:
-        """Adds a client of the Sentinels. It asks those in other pods than the primary's first."""
-        endpoints = super().endpoints()
-        if self.shard or self.named_endpoints is not None or not (sentinels := dict(self._sentinels())):
-            return endpoints
+    def sentinel_endpoints(self) -> list[Endpoint]:
+        """The client asks the Sentinel in the primary's pod last."""
+        if self.shard or not (sentinels := dict(self._sentinels())):
+            return []
         pods, primary = self.cluster.resource("v1", "Pod"), primary_of(self)
         names = sorted(sentinels, key=lambda name: name == primary)
         hosts = " ".join(pods.get(name, self.namespace)["status"]["podIP"] for name in names)
         monitored = sentinels[names[0]]
-        return [*endpoints, Endpoint("Sentinel", hosts, int(monitored["sentinel-port"]), monitored=monitored["name"])]
+        return [Endpoint("Sentinel", hosts, int(monitored["sentinel-port"]), monitored=monitored["name"])]
 
-    def client_sessions(self, member: str, endpoint: Endpoint, table: str) -> Iterator[RedisSession]:  # noqa: ARG002
-        yield RedisSession(self.through(member, endpoint), TIMEOUT, self.wait_for_replicas, endpoint.monitored)
+    def client_sessions(self, server: Server, endpoint: Endpoint, table: str, timeout: float) -> Iterator[RedisSession]:  # noqa: ARG002
+        yield RedisSession(server, timeout, self.wait_for_replicas, endpoint.monitored)
 
     def replication(self) -> Replication:
         """A partition must outlast Sentinel's timeout, which only the Sentinels know."""

@@ -14,7 +14,8 @@ from pytest_k8sha.disaster_recovery.databases import faults
 from pytest_k8sha.disaster_recovery.databases.client_verdict import judge_endpoints, judge_reads
 from pytest_k8sha.disaster_recovery.databases.clients import EndpointClient, PrimaryReader, client_pod
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
-from pytest_k8sha.disaster_recovery.databases.endpoints import Endpoint
+from pytest_k8sha.disaster_recovery.databases.endpoints import endpoints_of
+from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 from pytest_k8sha.faults.probes.interval import Interval
@@ -55,10 +56,10 @@ def test_the_password_goes_only_to_the_write_ports_of_this_databases_services_an
     add_pool(world, "pool", "orders-rw.shop", [{"port": 7001}, {"port": 8404}, {"name": "read", "port": 7000}])
     add_pool(world, "pool-ro", "orders-ro", port)
     add_pool(world, "archive", "orders-archive", port)
-    addresses = [(one.host, one.port, one.is_proxy) for one in database.endpoints()]
+    addresses = [(one.host, one.port, one.is_proxy) for one in endpoints_of(database)]
     assert addresses == [("orders-rw.shop.svc", 80, False), ("pool.shop.svc", 7001, True)]
-    assert replace(database, engine=world.engine).endpoints() == []
-    assert [one.host for one in replace(database, named_endpoints=["gate.infra:1"]).endpoints()] == ["gate.infra.svc"]
+    assert endpoints_of(replace(database, engine=world.engine)) == []
+    assert [one.host for one in endpoints_of(replace(database, named_endpoints=["gate.infra:1"]))] == ["gate.infra.svc"]
 
 
 @pytest.mark.parametrize(
