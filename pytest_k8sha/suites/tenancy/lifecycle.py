@@ -252,10 +252,9 @@ def judge_cascade(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         _cascade(judge, cluster, template, template.model.create(cluster, template.another(nonce("cascade"))))
 
 
-def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: Tenant) -> None:
+def _run_pod(judge: Judge, cluster: Cluster, tenant: Tenant) -> None:
     app = pod_variants.deployment(tenant)
     cluster.resource("apps/v1", "Deployment").create(app)
-    cluster.resource("v1", "ConfigMap").create({"metadata": {"name": nonce("data")}}, tenant.namespace)
     selector = f"app.kubernetes.io/name={name_of(app)}"
     started = eventually(
         lambda: cluster.resource("v1", "Pod").list(tenant.namespace, labels=selector),
@@ -264,6 +263,12 @@ def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: T
         interval=0.05,
     )
     judge.control(bool(started), f"tenant {tenant.name} was created and runs a pod")
+
+
+def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: Tenant) -> None:
+    cluster.resource("v1", "ConfigMap").create({"metadata": {"name": nonce("data")}}, tenant.namespace)
+    if not isinstance(tenant, Guest) or tenant.model.shares_nodes:  # other hosts, such as kcp, may not serve pods
+        _run_pod(judge, cluster, tenant)
     if isinstance(tenant, Guest):
         with opened(tenant) as session:
             populate(session)

@@ -6,7 +6,8 @@ page: tenancy-models.md
 read: >-
   each Cluster, KubeadmControlPlane, MachineDeployment and MachineHealthCheck, in v1beta1 or v1beta2, and the Secret with
   a guest's kubeconfig
-levels: [manifests, state]
+levels: [manifests, state, behaviour]
+ran: v1.14.2
 assumed:
   stacked_etcd:
     is: cannot be an even number when etcd is stacked
@@ -26,4 +27,5 @@ assumed:
     says: a MachineHealthCheck selects machines of its own cluster by label
 not_judged:
 - unknown fields, ClusterClasses, MachinePools, other control plane providers, and the objects of infrastructure providers
-- "the behaviour of the real program: it was not run"
+- real machines; those of the tests are simulated by the in-memory backend of the development provider
+- whether a MachineHealthCheck selects the machines of the control plane

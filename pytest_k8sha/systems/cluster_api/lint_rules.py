@@ -14,6 +14,7 @@ from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 CLUSTER, WORKERS, HEALTH_CHECK = ((GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck"))
 CONTROL_PLANE = (CONTROL_PLANE_GROUP, "KubeadmControlPlane")
 CLUSTER_NAME, DEPLOYMENT_NAME = f"{GROUP}/cluster-name", f"{GROUP}/deployment-name"
+PAUSED = f"{GROUP}/paused"
 _KUBEADM = "spec.kubeadmConfigSpec.clusterConfiguration"
 _ROLLOUT = ("spec.rollout.strategy", "spec.rolloutStrategy", "spec.strategy")
 
@@ -38,6 +39,12 @@ def _minor(version: str | None) -> int:
     return int(match[1]) if match else 0
 
 
+def _lasting(obj: Object, remedy: str) -> str:
+    """Cluster API reverts a change to an object that it generates from a ClusterClass."""
+    is_generated = f"topology.{GROUP}/owned" in (obj["metadata"].get("labels") or {})
+    return f"in the spec.topology of its Cluster or in the ClusterClass, {remedy}" if is_generated else remedy
+
+
 def machine_labels(workers: Object) -> dict[str, str]:
     """Returns the labels of a MachineDeployment's Machines, with those that Cluster API adds."""
     added = {CLUSTER_NAME: workers["spec"]["clusterName"], DEPLOYMENT_NAME: name_of(workers)}
@@ -59,6 +66,16 @@ def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Finding]:
                 yield NOT_CONFINED.failed(f"shared:{path}", at(cluster, path), message, "give each Cluster its own")
 
 
+@lint_rule(NOT_CONFINED, kinds=[CLUSTER])
+def _shared_endpoint(cluster: Object, scope: Scope) -> Iterator[Finding]:
+    endpoint = value_at(cluster, path := "spec.controlPlaneEndpoint") or {}
+    if endpoint.get("host") and "$" not in str(endpoint):
+        twins = (other for other in scope.objects(*CLUSTER) if other is not cluster)
+        if twin := next((other for other in twins if value_at(other, path) == endpoint), None):
+            message = f"Cluster {name_of(twin)} has the same address for its API server"
+            yield NOT_CONFINED.failed(f"shared:{path}", at(cluster, path), message, "create each Cluster with its own")
+
+
 @lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
 def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     path = f"{_KUBEADM}.etcd.external.endpoints"
@@ -76,7 +93,7 @@ def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Finding]:
 def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     if "AlwaysAllow" in _argument(control_plane, "authorization-mode"):
         message = "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
-        remedy = "bind the users to roles, then remove the argument"
+        remedy = f"bind the users to roles, then {_lasting(control_plane, 'remove the argument')}"
         yield NOT_CONFINED.failed("always-allow", at(control_plane, f"{_KUBEADM}.apiServer"), message, remedy)
 
 
@@ -92,13 +109,21 @@ def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
         yield FRAGILE.failed("paused", at(cluster, "spec.paused"), message, remedy)
 
 
+@lint_rule(FRAGILE, kinds=[CLUSTER, CONTROL_PLANE, WORKERS, HEALTH_CHECK])
+def _paused(obj: Object, _: Scope) -> Iterator[Finding]:
+    if PAUSED in (obj["metadata"].get("annotations") or {}):
+        message, remedy = "its controller ignores it", f"after the maintenance, remove the annotation {PAUSED}"
+        yield FRAGILE.failed("paused", at(obj, "metadata.annotations"), f"it is paused, so {message}", remedy)
+
+
 @lint_rule(UNUSABLE, FRAGILE, kinds=[CONTROL_PLANE])
 def _control_plane(control_plane: Object, _: Scope) -> Iterator[Finding]:
     replicas, location = control_plane["spec"].get("replicas", 1), at(control_plane, "spec.replicas")
     if not isinstance(replicas, int):  # a variable of a template
         return
     if replicas == 1:
-        yield FRAGILE.failed("one-replica", location, "the control plane has 1 machine", "set spec.replicas: 3")
+        remedy = _lasting(control_plane, "set the control plane's replicas: 3")
+        yield FRAGILE.failed("one-replica", location, "the control plane has 1 machine", remedy)
     elif replicas < 1 or (replicas % 2 == 0 and not value_at(control_plane, f"{_KUBEADM}.etcd.external")):
         message = f"it has {replicas} machines, but an etcd on those machines needs an odd number"
         yield UNUSABLE.failed("even-replicas", location, message, f"set spec.replicas: {max(replicas + 1, 3)}")
@@ -144,9 +169,10 @@ def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
     if limit in {0, "0%"} or (is_percentage and scaled(limit, machines, up=False) == 0):
         share = f" of {machines} machines, rounded down," if is_percentage else ""
         message = f"it repairs only while at most {limit}{share} are unhealthy, so it never repairs a machine"
-        yield FRAGILE.failed("never-repairs", at(health_check, path), message, f"set {path}: 1")
+        remedy = _lasting(health_check, f"set the health check's {path.removeprefix('spec.')}: 1")
+        yield FRAGILE.failed("never-repairs", at(health_check, path), message, remedy)
 
 
-ISOLATION = by_kind(_shared_parts, _shared_etcd, _authorization)
-AVAILABILITY = by_kind(_cluster, _control_plane, _workers, _health_check)
+ISOLATION = by_kind(_shared_parts, _shared_endpoint, _shared_etcd, _authorization)
+AVAILABILITY = by_kind(_cluster, _paused, _control_plane, _workers, _health_check)
 LINT_RULES = [LintRules.of(__name__)]

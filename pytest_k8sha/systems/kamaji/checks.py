@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Cause, NotEvaluated, check, value_at
+from pytest_k8sha.extension import Cause, NotEvaluated, check, name_of, value_at
 from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
@@ -22,10 +22,18 @@ def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     if replicas == 0:
         raise NotEvaluated("it is scaled to zero")
     state = value_at(control_plane, STATE) or "missing"
-    ready = value_at(control_plane, "status.kubernetesResources.deployment.readyReplicas") or 0
-    if state != "Ready" or ready < (replicas or 2):
-        message = f"its status is {state}, and {ready} of {replicas or 2} replicas are ready"
-        yield UNUSABLE.failed("not-ready", location, message, "read the logs of its pods and of Kamaji")
+    # Kamaji's copy of the Deployment's status is not updated while the DataStore or Kamaji itself is down.
+    deployment = scope.by_name("apps", "Deployment", control_plane["metadata"]["namespace"]).get(name_of(control_plane))
+    status = (
+        deployment.get("status") if deployment else value_at(control_plane, "status.kubernetesResources.deployment")
+    )
+    ready = value_at(status, "readyReplicas") or 0
+    if state not in {"Ready", "WriteLimited"} or ready < (replicas or 2):
+        message = f"{ready} of {replicas or 2} replicas are ready, and its status is {state}"
+        yield UNUSABLE.failed("not-ready", location, message, "read the logs of its pods, its DataStore and Kamaji")
+    if state == "WriteLimited":
+        path, message = "spec.writePermissions", "its API server rejects writes, so the guest may not replace its pods"
+        yield UNUSABLE.failed("writes-blocked", at(control_plane, path), message, f"remove {path}")
     name = lint_rules.store_of(control_plane)
     store = lint_rules.find_store(scope, name)
     if name and (store is None or value_at(store, "status.ready") is False):

@@ -28,14 +28,25 @@ def _schema_of(control_plane: Object) -> str | None:
     return schema or value_at(control_plane, "spec.dataStoreSchema")
 
 
+def _servers_of(control_plane: Object, scope: Scope) -> set[str]:
+    """Returns the name and the endpoints of the DataStore, because two DataStores can describe one server."""
+    store = store_of(control_plane)
+    return {store, *(value_at(find_store(scope, store), "spec.endpoints") or ())}
+
+
 @lint_rule(NOT_CONFINED, UNUSABLE, kinds=[CONTROL_PLANE])
 def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     store, schema = store_of(control_plane), _schema_of(control_plane)
-    neighbours = [obj for obj in scope.objects(*CONTROL_PLANE) if obj is not control_plane and store_of(obj) == store]
-    if twin := next((obj for obj in neighbours if schema and _schema_of(obj) == schema), None):
-        message = f"TenantControlPlane {name_of(twin)} has the same DataStore and schema, so both serve the same data"
-        remedy = "create each control plane with its own dataStoreSchema, or without the field"
+    rest = [obj for obj in scope.objects(*CONTROL_PLANE) if obj is not control_plane]
+    twins = (obj for obj in rest if schema and _schema_of(obj) == schema)
+    if twin := next((obj for obj in twins if _servers_of(obj, scope) & _servers_of(control_plane, scope)), None):
+        message = f"TenantControlPlane {name_of(twin)} uses the same schema of the same datastore"
+        remedy = (
+            "create each control plane without dataStoreSchema, or with its own; if both exist, back up the guests "
+            "first, because deleting one deletes the data of both"
+        )
         yield NOT_CONFINED.failed("shared-schema", at(control_plane, "spec.dataStoreSchema"), message, remedy)
+    neighbours = [obj for obj in rest if store_of(obj) == store]
     if neighbours and value_at(find_store(scope, store), "spec.driver") == "NATS":
         message = f"it shares the NATS DataStore {store} with {name_of(neighbours[0])}, and NATS serves only one tenant"
         yield UNUSABLE.failed("shared-nats", at(control_plane, "spec.dataStore"), message, "use its own DataStore")
