@@ -3,8 +3,9 @@ source: https://github.com/clastix/kamaji
 versions: [v1.0.0]
 groups: [kamaji.clastix.io]
 page: tenancy-models.md
-read: each TenantControlPlane and DataStore, and the Secret with a guest's kubeconfig
-levels: [manifests, state]
+read: each TenantControlPlane with its Deployment, each DataStore, and the Secret with a guest's kubeconfig
+levels: [manifests, state, behaviour]
+ran: 26.8.2-edge
 assumed:
   ready:
     is: Ready
@@ -24,4 +25,4 @@ assumed:
     says: a NATS DataStore serves one control plane
 not_judged:
 - unknown fields, the redundancy of the datastore itself, and the guest's worker nodes
-- "the behaviour of the real program: it was not run"
+- the behaviour with a datastore other than etcd, and the deletion of a guest by a run

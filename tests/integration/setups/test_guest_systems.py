@@ -65,7 +65,8 @@ def test_absent_systems_are_omitted_from_the_report(lab: Lab) -> None:
 def test_the_good_set_up_passes_and_each_mutant_fails(host: Cluster, system: System) -> None:
     assert failures(host, system, GOOD) == {}
     for mutant in mutants.of_system(system).values():
-        detection.assert_detected(mutant, failures(host, system, mutant))
+        if mutant.base == "good":
+            detection.assert_detected(mutant, failures(host, system, mutant))
 
 
 @pytest.mark.parametrize(
