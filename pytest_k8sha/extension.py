@@ -64,6 +64,7 @@ if TYPE_CHECKING:  # `X as X` exports a name, both to type checkers and, through
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore as DumpRestore
     from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import DumpBucket
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan, RestorePlanSection
+    from pytest_k8sha.disaster_recovery.databases.engine import Endpoint as Endpoint
     from pytest_k8sha.disaster_recovery.databases.engine import Engine as Engine
     from pytest_k8sha.disaster_recovery.databases.engine import Replication as Replication
     from pytest_k8sha.disaster_recovery.databases.engine import Server as Server

@@ -130,7 +130,7 @@ def run(
         verdicts.add(verdict)
         of_test = judge_of(request.node)
         of_test.timelines.extend(judge.timelines)
-        of_test.measures.extend(replace(one, name=f"{spec.id} {one.name}") for one in judge.measures if one.outage)
+        of_test.measures.extend(replace(m, name=f"{spec.id} {m.name}") for m in judge.measures if m.outage)
         if verdict is Verdict.NOT_EVALUATED and error is None and spec.id in optional:
             judge.table("checks that do not apply", [{"check": spec.id, "reason": reason}])
             verdict = Verdict.PASSED

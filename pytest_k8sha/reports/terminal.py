@@ -124,10 +124,10 @@ class Overview:
     def _outages(self) -> Iterator[Part]:
         lines, versions = outages(self.model), []
         for priority, count in ((_TITLES, 1), (_OTHER_FIXES, OUTAGES)):
-            more = (
+            rest = (
                 [f"  and {len(lines) - count - 1:,} more in the report"] if lines[count + 2 :] else lines[count + 1 :]
             )
-            versions.append((priority, [*lines[: count + 1], *more]))
+            versions.append((priority, [*lines[: count + 1], *rest]))
         yield Part(versions if lines else [])
 
     def _answers(self) -> Iterator[Part]:

@@ -152,7 +152,7 @@ class ConcurrentWrites:
 
     def _writers(self) -> list[MemberWrites]:
         """Returns the members and endpoints that have acknowledged a write."""
-        return [one for one in (*self.members, *map(self.writes_of, self.clients)) if one.taken()]
+        return [writer for writer in (*self.members, *map(self.writes_of, self.clients)) if writer.taken()]
 
     def _written_tables(self) -> list[str]:
         return [writer.place for writer in self._writers()]
@@ -161,8 +161,8 @@ class ConcurrentWrites:
         """Returns the writes and reads of each table. Call `lost` first, which adds the final reads."""
         reads = {table: [read] for table, read in self._final_reads.items()}
         recorded = [*(self.reader.reads.items() if self.reader else ()), *((c.table, c.reads) for c in self.clients)]
-        for table, more in recorded:
-            reads.setdefault(table, []).extend(more)
+        for table, client_reads in recorded:
+            reads.setdefault(table, []).extend(client_reads)
         return [History(w.name, list(w.ledger.attempts.values()), reads.get(w.place, [])) for w in self._writers()]
 
     def __exit__(self, *details: Any) -> None:  # noqa: PYI036 - passed on to a typed method

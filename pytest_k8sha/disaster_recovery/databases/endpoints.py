@@ -20,15 +20,15 @@ def endpoints_of(database: PodDatabase) -> list[Endpoint]:
     """Returns those that the plan names. Otherwise returns the Services for writes, those of the pools and proxies in
     the database's namespace, and its Sentinels."""
     if database.named_endpoints is not None:
-        named = (address.partition(":") for address in database.named_endpoints)
-        return [Endpoint.of_service(name, database.namespace, int(port), is_proxy=True) for name, _, port in named]
+        addresses = (address.partition(":") for address in database.named_endpoints)
+        return [Endpoint.of_service(name, database.namespace, int(port), is_proxy=True) for name, _, port in addresses]
     if not database.engine.proxies:
         return []
     services = services_of(database)
     for_writes = [service for service in services if service.role == WRITE]
     if not for_writes and any(status.component for status in database.statuses()[0].values()):
         for_writes = [service for service in services if not service.role and len(service.endpoints) > 1][:1]
-    direct = [Endpoint.of_service(one.name, database.namespace, one.port, is_proxy=False) for one in for_writes]
+    direct = [Endpoint.of_service(s.name, database.namespace, s.port, is_proxy=False) for s in for_writes]
     proxies = _proxies(database, {database.name, *(service.name for service in services)})
     return [*direct, *proxies, *database.sentinel_endpoints()]
 

@@ -6,9 +6,8 @@ from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import owner_of
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, value_at
+from pytest_k8sha.extension import Cause, Problem, check, owner_of, value_at
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, unmet
 from pytest_k8sha.systems.argo_cd.lint_rules import GROUP, RULES, overrides_template
 

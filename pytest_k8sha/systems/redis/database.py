@@ -12,10 +12,9 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
-from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
-from pytest_k8sha.extension import Engine, K8shaError, Object, Server, SqlRefused, Status
+from pytest_k8sha.extension import Endpoint, Engine, K8shaError, Object, Server, SqlRefused, Status
 from pytest_k8sha.systems.redis import dumps
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
