@@ -57,14 +57,14 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
         judge.unsure(subject, f"the client ran in the container of {client.pod}, which was restarted")
         return ""
     remedy = _SENTINEL_REMEDY if endpoint.monitored else _SERVICE_REMEDY
-    if client.is_on_replica and not endpoint.monitored:
+    if client.stays_on_replica:
         remedy = _RECONNECT_REMEDY
     if endpoint.is_proxy:
         remedy = case.remedies.proxy
     if is_down or outage is None:
         observation = f"{case.what} and the database accepted writes again, but none got through within {limit:g} s"
-        observation += "; the client stayed connected to a replica" * client.is_on_replica + f": {client.error}"
-        code = "connected-to-replica" if client.is_on_replica else "endpoint-not-resumed"
+        observation += "; the client stayed connected to a replica" * client.stays_on_replica + f": {client.error}"
+        code = "connected-to-replica" if client.stays_on_replica else "endpoint-not-resumed"
         rule = "applications can write again within the objective"
         judge.bad(subject, seen=observation, rule=rule, remedy=remedy, code=code)
         return f"more than {limit:g}"

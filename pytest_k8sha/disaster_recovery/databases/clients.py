@@ -53,8 +53,8 @@ class _Client(Poller):
 
 class EndpointClient(_Client):
     """Writes to its own table through an endpoint, and reads the table after each write. It keeps its connection until
-    that is closed or a request times out. A client of Sentinel, and one that the plan says so of, also drops a
-    connection to a replica."""
+    that is closed or a request times out. A client of Sentinel also drops it after a refused write, and with
+    ``clients_reconnect`` so does any client that has reached a replica."""
 
     def __init__(self, database: PodDatabase, endpoint: Endpoint, pod: str, table: str, ledger: Ledger) -> None:
         super().__init__("database-client")
@@ -62,8 +62,8 @@ class EndpointClient(_Client):
         self.reads: list[Read] = []
         self.error = ""
         """The error of the last write that failed."""
-        self.is_on_replica = False
-        """Whether that write reached a server that is not a primary."""
+        self.stays_on_replica = False
+        """Whether that write reached a server that is not a primary, and the client kept the connection."""
         self._database, self._container = database, ""
 
     def connect(self, primary: str) -> None:
@@ -104,8 +104,10 @@ class EndpointClient(_Client):
             self._write(self._session)
         except K8shaError as error:
             self.error = error.problem.partition("\n")[0]
-            self.is_on_replica = isinstance(error, SqlRefused) and self._has_replica()
-            if self.is_on_replica and (self._database.clients_reconnect or self.endpoint.monitored):
+            is_refused, is_sentinel = isinstance(error, SqlRefused), bool(self.endpoint.monitored)
+            self.stays_on_replica = is_refused and not is_sentinel and self._has_replica()
+            if is_refused and (is_sentinel or (self.stays_on_replica and self._database.clients_reconnect)):
+                self.stays_on_replica = False
                 self._session.close()
         else:
             with suppress(K8shaError):

@@ -136,7 +136,7 @@ class ConcurrentWrites:
     def _add_client(self, stack: Measurement, database: PodDatabase, endpoint: Endpoint, table: str) -> None:
         pod, is_named = client_pod(database, self.leader), database.named_endpoints is not None
         if not pod:
-            self.unusable[endpoint.name] = "the client runs in a replica's container, and there is no replica", False
+            self.unusable[endpoint.name] = "the client runs in a replica's container, and none is ready", is_named
             return
         ledger = stack.enter_context(closing(Ledger.open(self.folder / f"{table}.jsonl")))
         client = EndpointClient(database, endpoint, pod, table, ledger)
@@ -187,6 +187,7 @@ class ConcurrentWrites:
                     assert count >= MIN_WRITES, f"{member.name} is the leader, and accepted {count} writes"  # noqa: S101
                 else:
                     assert any(map(_answered, member.attempts())), f"{member.name} is not responding"  # noqa: S101
+            assert not self.reader or self.reader.reads, f"no read from {self.leader} has succeeded"  # noqa: S101
             return True
 
         eventually(writes_accepted, what=f"writes to {self.system} are accepted", timeout=within)

@@ -15,29 +15,39 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
+_END = r"|(?![\w.-])"
+
 
 def endpoints_of(database: PodDatabase) -> list[Endpoint]:
     """Returns those that the plan names. Otherwise returns the Services for writes, those of the pools and proxies in
     the database's namespace, and its Sentinels."""
-    if database.named_endpoints is not None:
-        addresses = (address.partition(":") for address in database.named_endpoints)
-        return [Endpoint.of_service(name, database.namespace, int(port), is_proxy=True) for name, _, port in addresses]
     if not database.engine.proxies:
         return []
-    services = services_of(database)
-    for_writes = [service for service in services if service.role == WRITE]
+    services, namespace = services_of(database), database.namespace
+    names = {service.name for service in services}
+    if database.named_endpoints is not None:
+        addresses = (address.partition(":") for address in database.named_endpoints)
+        return [Endpoint.of_service(n, namespace, int(port), is_proxy=n not in names) for n, _, port in addresses]
+    for_writes = [service for service in services if service.role == WRITE and not service.has_other_shards]
     if not for_writes and any(status.component for status in database.statuses()[0].values()):
         for_writes = [service for service in services if not service.role and len(service.endpoints) > 1][:1]
-    direct = [Endpoint.of_service(s.name, database.namespace, s.port, is_proxy=False) for s in for_writes]
-    proxies = _proxies(database, {database.name, *(service.name for service in services)})
-    return [*direct, *proxies, *database.sentinel_endpoints()]
+    direct = [Endpoint.of_service(service.name, namespace, service.port, is_proxy=False) for service in for_writes]
+    return direct if database.shard else [*direct, *_proxies(database, names), *database.sentinel_endpoints()]
 
 
-def _proxies(database: PodDatabase, names: set[str]) -> Iterator[Endpoint]:
-    """The client sends the database's password, so a proxy counts only if it is configured with one of ``names``, and
-    only on a port for the database's protocol."""
+def _as_host(name: str, database: PodDatabase) -> str:
+    """Returns a pattern for the name as a host of this namespace. A name such as ``postgres`` is in the configuration
+    of any pool, so it counts only with a domain or a port."""
+    suffixes = rf"\.{re.escape(database.namespace)}(\.svc|(?![\w.-]))|:\d"
+    is_generic = re.fullmatch(f"{database.engine.keywords}|{database.engine.images}", name)
+    return rf"(?<![\w-]){re.escape(name)}({suffixes}{'' if is_generic else _END})"
+
+
+def _proxies(database: PodDatabase, services: set[str]) -> Iterator[Endpoint]:
+    """The client sends the database's password, so a proxy counts only if its configuration names the database or one
+    of its ``services``, and only on a port for the database's protocol."""
     engine, namespace, members = database.engine, database.namespace, database.members()
-    mentioned = re.compile(rf"(?<![\w-])({'|'.join(map(re.escape, sorted(names)))})(-\d+)?(?![\w-])")
+    mentioned = re.compile("|".join(_as_host(name, database) for name in (database.name, *services)))
     pods = [
         pod
         for pod in database.cluster.resource("v1", "Pod").list(namespace)

@@ -44,7 +44,7 @@ class DatabaseService:
     has_other_shards: bool = False
     """Whether it also leads to other shards. ``endpoints`` leaves those out."""
     port: int = 0
-    """Its port that leads to the database."""
+    """The port that clients connect to. A headless Service does not translate ports."""
 
     def problem(self, primaries: Collection[str], members: Collection[str]) -> str:
         """Returns what is wrong with its endpoints, or an empty string."""
@@ -125,7 +125,8 @@ def classify(
             roles.append(role_of_name(name))
         endpoints = tuple(sorted({members.get(address, address) for address in addresses - shard_addresses}))
         role, has_other_shards = next(iter(roles), ""), bool(addresses & shard_addresses)
-        matching.append(DatabaseService(name, role, bool(selected), selector, endpoints, has_other_shards, ports[0]))
+        client_port = port if spec.get("clusterIP") == "None" else ports[0]
+        matching.append(DatabaseService(name, role, bool(selected), selector, endpoints, has_other_shards, client_port))
     return matching
 
 

@@ -7,7 +7,8 @@ password=$login_password secret=/etc/mysql/mysql-users-secret/root moco=/mysql-c
 [ -z "$password" ] || export MYSQL_PWD="$password"
 set -- "--user=${login_user:-${MARIADB_ROOT_USER:-${MYSQL_ROOT_USER:-root}}}"
 [ -n "$login_user$password" ] || [ ! -r $moco ] || set -- --defaults-extra-file=$moco
-if [ -z "$login_port" ] && attempt "$@" $socket; then set -- "$@" $socket
+if [ -n "$login_host" ]; then set -- "$@" $tcp --connect-timeout=3
+elif [ -z "$login_port" ] && attempt "$@" $socket; then set -- "$@" $socket
 elif error=${said:-} && attempt "$@" $tcp; then set -- "$@" $tcp
 else
   case $error in '' | *'ERROR 2002'*) error=$said ;; esac

@@ -82,7 +82,7 @@ def test_the_good_set_up_passes(hub: Cluster, system: System) -> None:
         pytest.param(system, mutant, id=mutant.name)
         for system in CRDS
         for mutant in mutants.of_system(system).values()
-        if mutant.patch
+        if mutant.patch and mutant.suite != "trials"  # those need the real program
     ],
 )
 def test_the_mutant_fails(hub: Cluster, system: System, mutant: Mutant) -> None:

@@ -55,11 +55,18 @@ def test_the_password_goes_only_to_the_write_ports_of_this_databases_services_an
     world.add("Service", "orders-ro", spec={"selector": {"app": "orders"}, "ports": port})
     add_pool(world, "pool", "orders-rw.shop", [{"port": 7001}, {"port": 8404}, {"name": "read", "port": 7000}])
     add_pool(world, "pool-ro", "orders-ro", port)
-    add_pool(world, "archive", "orders-archive", port)
+    for number, stranger in enumerate(["orders-archive", "orders-2", "orders.billing.svc", "orders.shop.example.com"]):
+        add_pool(world, f"stranger{number}", stranger, port)
     addresses = [(one.host, one.port, one.is_proxy) for one in endpoints_of(database)]
     assert addresses == [("orders-rw.shop.svc", 80, False), ("pool.shop.svc", 7001, True)]
     assert endpoints_of(replace(database, engine=world.engine)) == []
     assert [one.host for one in endpoints_of(replace(database, named_endpoints=["gate.infra:1"]))] == ["gate.infra.svc"]
+
+
+@pytest.mark.parametrize(("setting", "count"), [("elsewhere user=toy", 0), ("toy:7000", 1), ("toy.shop.svc", 1)])
+def test_the_name_of_the_product_counts_only_as_an_address(world, database, setting, count):
+    add_pool(world, "pool", setting, [{"port": 7000}])
+    assert len(endpoints_of(replace(database, name="toy"))) == count
 
 
 @pytest.mark.parametrize(
@@ -101,7 +108,7 @@ def test_a_client_stays_on_a_demoted_primary_unless_the_plan_says_otherwise(worl
     world.servers["orders-0"].status = replica().status
     client.look()
     client.ledger.close()
-    assert (client.is_on_replica, bool(closed)) == (True, reconnects)
+    assert (client.stays_on_replica, bool(closed)) == (not reconnects, reconnects)
 
 
 def test_reads_of_a_member_that_has_stepped_down_are_not_recorded(world, database):
@@ -124,7 +131,7 @@ def trial(database, attempts, *, endpoint=SERVICE, reads=(), restarted=False, **
     ledger = SimpleNamespace(attempts=made)
     client = SimpleNamespace(endpoint=endpoint, table="t", ledger=ledger, pod="orders-1", error="refused")
     client.reads = [Read(endpoint.name, at, at + 0.1, as_bits(values)) for at, values in reads]
-    client.was_restarted, client.is_on_replica = lambda: restarted, False
+    client.was_restarted, client.stays_on_replica = lambda: restarted, False
     writes = ConcurrentWrites(database, None, "orders-0")
     writes.clients, writes.reader = [client], SimpleNamespace(reads={"other": []})
     fields = {"action": faults.KILL, "resumed": SimpleNamespace(member="orders-1"), **fields}
