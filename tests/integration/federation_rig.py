@@ -6,9 +6,12 @@ import base64
 import json
 import signal
 import socket
-from collections.abc import Iterator, Mapping, Sequence
+import ssl
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -16,18 +19,21 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.kube.objects import condition, name_of
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.spec import from_file
 from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.multicluster.engines import take
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
+from pytest_k8sha.rules.judge import Judge
 from tests.integration.commands import Home
 from tests.third_party import data, program
 
@@ -289,4 +295,66 @@ class Karmada:
             ),
             describe=lambda items: str([(c["spec"].get("taints"), condition(c, "Ready")) for c in items]),
             timeout=180,
+        )
+
+
+def judged(name: str, check: Callable[[Judge], None]) -> Judge:
+    """Runs a check in this process, and prints its findings."""
+    judge = Judge()
+    check(judge)
+    print(f"{name} {judge.conclude()[0]}: " + "; ".join(f"{f.subject}: {f.seen}" for f in judge.findings))  # noqa: T201
+    return judge
+
+
+@contextmanager
+def webhook_that_needs_the_hub(fleet: Fleet) -> Iterator[None]:
+    class Handler(BaseHTTPRequestHandler):
+        def log_message(self, *_: Any) -> None:
+            """The API server retries often."""
+
+        def do_POST(self) -> None:
+            review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            try:
+                allowed = bool(fleet.hub.client.request("GET", "/version", timeout=3.0))
+            except K8shaError:
+                allowed = False
+            body = json.dumps(review | {"response": {"uid": review["request"]["uid"], "allowed": allowed}}).encode()
+            self.send_response(200)
+            self.send_header("Content-Type", "application/json")
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    authority, context = Authority.create("webhook-ca"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    write(fleet.home.base, "webhook", authority.issue("webhook", hosts=("127.0.0.1",)))
+    context.load_cert_chain(fleet.home.base / "webhook.crt", fleet.home.base / "webhook.key")
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        webhook = {
+            "name": "hub.example.com",
+            "clientConfig": {
+                "url": f"https://127.0.0.1:{server.server_port}/",
+                "caBundle": encoded(authority.pair.cert),
+            },
+            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"]}],
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }
+        objects = [obj("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "hub", webhooks=[webhook])]
+        fleet.clusters[MEMBERS[1]].apply(objects)
+        try:
+            yield
+        finally:
+            take(fleet.clusters[MEMBERS[1]], objects)
+            server.shutdown()
+
+
+def assert_nothing_left(fleet: Fleet) -> None:
+    for cluster in fleet.clusters.values():
+        eventually(
+            cluster.resource("v1", "Namespace").list,
+            what=f"the namespaces of the trials are gone from {cluster.name}",
+            accept=lambda items: not any(name_of(item).startswith("k8sha-") for item in items),
+            timeout=120,
         )

@@ -5,12 +5,8 @@ from __future__ import annotations
 import json
 import re
 import shutil
-import ssl
-import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
 from functools import partial
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -19,15 +15,12 @@ import yaml
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.objects import is_being_deleted, name_of
-from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.core import processes
-from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster import propagation
 from pytest_k8sha.disaster_recovery.multicluster.engines import take
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import federation_trials
 from pytest_k8sha.suites.failover.federation_trials import lose_member
 from pytest_k8sha.systems import karmada as system
@@ -37,7 +30,7 @@ from pytest_k8sha.systems.karmada.federation_engines import Karmada as KarmadaEn
 from tests import detection
 from tests.integration import federation_rig
 from tests.integration.commands import ROOT
-from tests.integration.federation_rig import MEMBERS, Fleet, Karmada, encoded, obj
+from tests.integration.federation_rig import Fleet, Karmada, judged, webhook_that_needs_the_hub
 from tests.third_party import data, program
 
 pytestmark = pytest.mark.proof
@@ -86,14 +79,6 @@ def engine_of(fleet: Fleet, plan: dict[str, Any]) -> KarmadaEngine:
     engine = KarmadaEngine(fleet.clusters)
     engine.plan = Plan.model_validate(plan)
     return engine
-
-
-def judged(name: str, check: Callable[[Judge], None]) -> Judge:
-    """Runs a check in this process, and prints its findings."""
-    judge = Judge()
-    check(judge)
-    print(f"{name} {judge.conclude()[0]}: " + "; ".join(f"{f.subject}: {f.seen}" for f in judge.findings))  # noqa: T201
-    return judge
 
 
 def assert_detected(fleet: Fleet, name: str, plan: dict[str, Any] = IMPATIENT) -> list[str]:
@@ -183,50 +168,6 @@ def test_a_policy_that_interferes_is_detected(karmada: Karmada, name: str) -> No
 def test_a_missing_endpoint_controller_is_detected(karmada: Karmada) -> None:
     karmada.start_controllers(*flags_of("controller-manager"), without=["endpointSlice"])
     assert_detected(karmada.fleet, "karmada-no-endpoint-controller")
-
-
-@contextmanager
-def webhook_that_needs_the_hub(fleet: Fleet) -> Iterator[None]:
-    class Handler(BaseHTTPRequestHandler):
-        def log_message(self, *_: Any) -> None:
-            """The API server retries often."""
-
-        def do_POST(self) -> None:
-            review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            try:
-                allowed = bool(fleet.hub.client.request("GET", "/version", timeout=3.0))
-            except K8shaError:
-                allowed = False
-            body = json.dumps(review | {"response": {"uid": review["request"]["uid"], "allowed": allowed}}).encode()
-            self.send_response(200)
-            self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-    authority, context = Authority.create("webhook-ca"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    write(fleet.home.base, "webhook", authority.issue("webhook", hosts=("127.0.0.1",)))
-    context.load_cert_chain(fleet.home.base / "webhook.crt", fleet.home.base / "webhook.key")
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        server.socket = context.wrap_socket(server.socket, server_side=True)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        webhook = {
-            "name": "hub.example.com",
-            "clientConfig": {
-                "url": f"https://127.0.0.1:{server.server_port}/",
-                "caBundle": encoded(authority.pair.cert),
-            },
-            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"]}],
-            "sideEffects": "None",
-            "admissionReviewVersions": ["v1"],
-        }
-        objects = [obj("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "hub", webhooks=[webhook])]
-        fleet.clusters[MEMBERS[1]].apply(objects)
-        try:
-            yield
-        finally:
-            take(fleet.clusters[MEMBERS[1]], objects)
-            server.shutdown()
 
 
 def test_a_member_that_needs_the_hub_is_detected(karmada: Karmada) -> None:

@@ -7,12 +7,21 @@ from collections.abc import Iterator
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
+from pytest_k8sha.clusters.kube.objects import condition, value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from tests import detection
 from tests.integration.commands import kill
-from tests.integration.federation_rig import MEMBERS, Fleet, Object, encoded, kept_fleet, obj, real_crds
+from tests.integration.federation_rig import (
+    MEMBERS,
+    Fleet,
+    Object,
+    assert_nothing_left,
+    encoded,
+    kept_fleet,
+    obj,
+    real_crds,
+)
 from tests.third_party import program
 
 CORE, NAMESPACE, MANAGER = "core.kubefed.io/v1beta1", "kube-federation-system", "kubefed-controller-manager"
@@ -100,16 +109,6 @@ def test_recover_cleans_up_after_a_kill_while_the_hub_is_down(kubefed: Fleet) ->
     done = kubefed.home.run("recover")
     assert done.code == 0, done.stdout + done.stderr
     assert_nothing_left(kubefed)
-
-
-def assert_nothing_left(fleet: Fleet) -> None:
-    for cluster in fleet.clusters.values():
-        eventually(
-            cluster.resource("v1", "Namespace").list,
-            what=f"the namespaces of the trials are gone from {cluster.name}",
-            accept=lambda items: not any(name_of(item).startswith("k8sha-") for item in items),
-            timeout=120,
-        )
 
 
 def test_a_slow_health_check_is_detected(kubefed: Fleet) -> None:

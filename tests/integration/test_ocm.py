@@ -30,10 +30,8 @@ from pytest_k8sha.systems.ocm.checks import check_settings, check_status
 from pytest_k8sha.systems.ocm.federation_engines import OpenClusterManagement
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, LOST, WORK
 from tests import detection
-from tests.integration.federation_rig import Object, obj
+from tests.integration.federation_rig import Object, assert_nothing_left, judged, obj, webhook_that_needs_the_hub
 from tests.integration.ocm_rig import Ocm, installation
-from tests.integration.test_karmada import judged, webhook_that_needs_the_hub
-from tests.integration.test_kubefed import assert_nothing_left
 
 MUTANTS = {mutant.name: mutant for mutant in mutants.of_system(SYSTEM).values()}
 PLAN = {"engine": "ocm", "propagation": {"within": "90s", "steady": "2s"}}

@@ -51,9 +51,9 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
     if not case.clients_can_write:
         judge.skip(subject, "no member that the client could reach accepted writes during the fault")
         return ""
-    outage = case.writing.halt(inject.lo, [case.writing.writes_of(client)])
-    is_down = endpoint.name in case.endpoints_down or outage is None
-    if (is_down or (outage and outage.hi > limit)) and client.was_restarted():
+    is_down = endpoint.name in case.endpoints_down
+    outage = None if is_down else case.writing.halt(inject.lo, [case.writing.writes_of(client)])
+    if (outage is None or outage.hi > limit) and client.was_restarted():
         judge.unsure(subject, f"the client ran in the container of {client.pod}, which was restarted")
         return ""
     remedy = _SENTINEL_REMEDY if endpoint.monitored else _SERVICE_REMEDY
@@ -61,7 +61,7 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
         remedy = _RECONNECT_REMEDY
     if endpoint.is_proxy:
         remedy = case.remedies.proxy
-    if is_down or outage is None:
+    if outage is None:
         observation = f"{case.what} and the database accepted writes again, but none got through within {limit:g} s"
         observation += "; the client stayed connected to a replica" * client.stays_on_replica + f": {client.error}"
         code = "connected-to-replica" if client.stays_on_replica else "endpoint-not-resumed"
@@ -90,7 +90,7 @@ def judge_reads(judge: Judge, case: Case, name: str) -> str:
     for kind, text in _ANOMALIES.items():
         subject, clients = f"{name}: {text}", sorted({read.client for read in reads[kind]})
         observation = f"{len(reads[kind])} of {total} reads" + (f", by {' and '.join(clients)}" if clients else "")
-        if kind is Anomaly.IMPOSSIBLE_READ and not clients:
+        if kind is Anomaly.IMPOSSIBLE_READ and not clients and kind not in case.required:
             continue
         if kind in case.required or (kind in promised and not (clients and proxies.issuperset(clients))):
             source = "the plan requires" if kind in case.required else "the set-up promises"

@@ -127,14 +127,15 @@ class ConcurrentWrites:
                 # One thread: a connection is not thread-safe, and a hung member blocks only its own writer.
                 measurement.add_ledger(ledger, connection, rate=RATE, threads=1)
             if database:
+                pod = client_pod(database, self.leader)
                 for endpoint, table in zip(endpoints, tables[len(names) :], strict=True):
-                    self._add_client(measurement, database, endpoint, table)
+                    self._add_client(measurement, database, endpoint, pod, table)
                 self.reader = measurement.enter_context(PrimaryReader(database, self.leader, self._written_tables))
             self._stack = measurement.pop_all()
         return self
 
-    def _add_client(self, stack: Measurement, database: PodDatabase, endpoint: Endpoint, table: str) -> None:
-        pod, is_named = client_pod(database, self.leader), database.named_endpoints is not None
+    def _add_client(self, stack: Measurement, database: PodDatabase, endpoint: Endpoint, pod: str, table: str) -> None:
+        is_named = database.named_endpoints is not None
         if not pod:
             self.unusable[endpoint.name] = "the client runs in a replica's container, and none is ready", is_named
             return
@@ -152,7 +153,8 @@ class ConcurrentWrites:
 
     def _writers(self) -> list[MemberWrites]:
         """Returns the members and endpoints that have acknowledged a write."""
-        return [writer for writer in (*self.members, *map(self.writes_of, self.clients)) if writer.taken()]
+        writers = (*self.members, *map(self.writes_of, self.clients))
+        return [writer for writer in writers if any(a.outcome is Outcome.OK for a in writer.attempts())]
 
     def _written_tables(self) -> list[str]:
         return [writer.place for writer in self._writers()]
@@ -172,9 +174,9 @@ class ConcurrentWrites:
         """Drops the tables, if they were created. Raises `K8shaError` if that fails."""
         self._tables.close()
 
-    def taken(self) -> list[AcknowledgedWrite]:
-        """Returns all acknowledged writes, ordered by the time of acknowledgement."""
-        return sorted((write for member in self.members for write in member.taken()), key=lambda write: write.settled)
+    def taken(self, writers: Sequence[MemberWrites] = ()) -> list[AcknowledgedWrite]:
+        """Returns the acknowledged writes of ``writers``, by default the members, ordered by acknowledgement."""
+        return sorted((write for w in writers or self.members for write in w.taken()), key=lambda write: write.settled)
 
     def await_control(self, within: float) -> None:
         """Waits until the leader has acknowledged `MIN_WRITES` writes, and every other member has rejected one. Raises
@@ -243,8 +245,7 @@ class ConcurrentWrites:
         The outage began no later than the first failure on the old leader, and ended no earlier than the last rejection
         by the new one. An outage that lasted until the writes stopped has no upper bound.
         """
-        writers = writers or self.members
-        writes = sorted((write for writer in writers for write in writer.taken()), key=lambda write: write.settled)
+        writers, writes = writers or self.members, self.taken(writers)
         if not (pairs := [(a, b) for a, b in pairwise(writes) if b.settled > since]):
             return None
         before, after = max(pairs, key=lambda pair: pair[1].settled - pair[0].invoked)

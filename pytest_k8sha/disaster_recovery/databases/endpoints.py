@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.dependencies.settings import config_map_names
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.services import READ, WRITE, role_of_name, services_of
@@ -53,8 +54,9 @@ def _proxies(database: PodDatabase, services: set[str]) -> Iterator[Endpoint]:
         for pod in database.cluster.resource("v1", "Pod").list(namespace)
         if name_of(pod) not in members
         and any(re.search(engine.proxies, f"{c['name']} {c.get('image')}") for c in pod["spec"]["containers"])
-        and mentioned.search(_configuration(database, pod))
     ]
+    config_maps = {name_of(c): c for c in database.cluster.resource("v1", "ConfigMap").list(namespace)} if pods else {}
+    pods = [pod for pod in pods if mentioned.search(_configuration(pod, config_maps))]
     for service in database.cluster.resource("v1", "Service").list(namespace) if pods else []:
         selector, name = service["spec"].get("selector"), name_of(service)
         if (
@@ -69,11 +71,8 @@ def _proxies(database: PodDatabase, services: set[str]) -> Iterator[Endpoint]:
                 yield Endpoint.of_service(name, namespace, port["port"], is_proxy=True)
 
 
-def _configuration(database: PodDatabase, pod: Object) -> str:
-    """Returns the labels, commands and variables of a pod, and the ConfigMaps that it names, as text."""
-    containers = [[c.get(key) for key in ("command", "args", "env", "envFrom")] for c in pod["spec"]["containers"]]
-    text = json.dumps([list(labels_of(pod).values()), containers])
-    references = text + json.dumps(pod["spec"].get("volumes"))
-    config_maps = database.cluster.resource("v1", "ConfigMap").list(database.namespace)
-    used = [item for item in config_maps if f'"{name_of(item)}"' in references]
-    return "\n".join([text, *(value for item in used for value in (item.get("data") or {}).values())])
+def _configuration(pod: Object, config_maps: Mapping[str, Object]) -> str:
+    """Returns the labels, commands and variables of a pod, and the ConfigMaps that it refers to, as text."""
+    containers = [[c.get(key) for key in ("command", "args", "env")] for c in pod["spec"]["containers"]]
+    data = (config_maps.get(name, {}).get("data") or {} for name in config_map_names(pod["spec"]))
+    return "\n".join([json.dumps([list(labels_of(pod).values()), containers]), *(v for d in data for v in d.values())])

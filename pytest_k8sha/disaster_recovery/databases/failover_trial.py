@@ -113,11 +113,14 @@ class Case:
         return self.system.prevents if isinstance(self.system, PodDatabase) else frozenset()
 
     @property
+    def _isolates_primary(self) -> bool:
+        return self.action in faults.PARTITIONS - {faults.FROM_API}
+
+    @property
     def clients_can_write(self) -> bool:
         """Whether a member that the clients can reach accepted writes during the fault. They run beside a replica, so a
         partition from the replicas separates them from the old primary."""
-        separated = self.action in faults.PARTITIONS - {faults.FROM_API}
-        return self.resumed is not None and not (separated and self.resumed.member == self.writing.leader)
+        return self.resumed is not None and not (self._isolates_primary and self.resumed.member == self.writing.leader)
 
     @property
     def remedies(self) -> FailoverRemedies:
@@ -164,8 +167,7 @@ class Case:
         """Returns how long there were two primaries that did not agree, or None if there never were."""
         if not self.writing.multi_primary:
             return self.writing.overlap()
-        separated = self.action in faults.PARTITIONS - {faults.FROM_API}
-        return self.writing.overlap_of_sides(self.effective) if separated and self.effective else None
+        return self.writing.overlap_of_sides(self.effective) if self._isolates_primary and self.effective else None
 
     def look(self) -> bool:
         """Whether the database accepts writes again during the fault.

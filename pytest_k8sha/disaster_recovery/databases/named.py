@@ -35,7 +35,7 @@ class NamedDatabase(Part):
     clients_reconnect: bool = Field(
         default=False, description="whether applications reconnect if a server is read-only"
     )
-    prevents: list[Literal["stale-read", "value-vanished", "own-write-missing"]] = Field(
+    prevents: list[Literal["stale-read", "value-vanished", "own-write-missing", "impossible-read"]] = Field(
         [], description="the anomalies in reads that the application cannot tolerate"
     )
 

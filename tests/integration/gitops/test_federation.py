@@ -26,10 +26,16 @@ from pytest_k8sha.systems.flux import checks as flux_checks
 from tests import detection
 from tests.integration import test_karmada
 from tests.integration.commands import ROOT
-from tests.integration.federation_rig import MEMBERS, Object, obj
+from tests.integration.federation_rig import (
+    MEMBERS,
+    Object,
+    assert_nothing_left,
+    judged,
+    obj,
+    webhook_that_needs_the_hub,
+)
 from tests.integration.gitops.rig import ARGO, SOURCE, TIMEOUT, ArgoCD, Flux, Tool, installed
-from tests.integration.test_karmada import CHECKS, judged, webhook_that_needs_the_hub
-from tests.integration.test_kubefed import assert_nothing_left
+from tests.integration.test_karmada import CHECKS
 
 MANUAL = (ROOT / "docs" / "multi-cluster.md").read_text()
 (FOLDER,) = re.findall(r"```yaml\n(# k8sha-trial/objects.yaml.*?)```", MANUAL, re.DOTALL)

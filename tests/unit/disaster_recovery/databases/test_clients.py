@@ -189,6 +189,12 @@ def test_an_anomaly_is_reported_and_fails_only_if_it_was_ruled_out(
     assert outcome(judge) == ((Verdict.FAILED, anomaly) if fails else (Verdict.PASSED, set()))
 
 
+def test_the_plan_can_rule_out_a_read_of_a_value_that_was_never_written(database):
+    database.prevents, judge = frozenset({"impossible-read"}), Judge()
+    judge_reads(judge, trial(database, QUICK, reads=[(17, [1, 3, 99])]), "orders")
+    assert outcome(judge) == (Verdict.FAILED, database.prevents)
+
+
 def test_without_a_successful_read_nothing_is_said_about_reads(database):
     case, judge = trial(database, QUICK), Judge()
     case.writing.reader.reads = {}
