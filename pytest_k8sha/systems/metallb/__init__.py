@@ -2,10 +2,13 @@
 
 from pytest_k8sha.extension import Lazy, LintSupport, PassiveResources, ReadRule, System
 
+_RESOURCES = ["bgpadvertisements", "ipaddresspools", "l2advertisements"]
+_STATUSES = ["configurationstates", "servicebgpstatuses", "servicel2statuses"]
+
 SYSTEM = System(
     "MetalLB",
     __name__,
-    reads=[ReadRule("metallb.io", ["bgpadvertisements", "ipaddresspools", "l2advertisements"], ["failover"])],
+    reads=[ReadRule("metallb.io", [*_RESOURCES, *_STATUSES], ["failover"])],
     namespaces=["metallb-system"],
     provides=[
         Lazy("Check", ".checks:CHECKS"),

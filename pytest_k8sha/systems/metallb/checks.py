@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Cause, FieldPath, Scope, check, value_at
+from pytest_k8sha.extension import Cause, FieldPath, Scope, check, labels_of, name_of, value_at
 from pytest_k8sha.rules.lint.network_rules import POOL
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.metallb.address_ranges import GROUP
-from pytest_k8sha.systems.metallb.lint_rules import advertisements, pool_mistakes, service_mistakes
+from pytest_k8sha.systems.metallb.lint_rules import advertisements, annotation_of, pool_mistakes, service_mistakes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import Cluster, Judge, Object
+
+_ANNOUNCE_REMEDY = (
+    "an advertisement must select the Service, and a node with a ready speaker and without the label "
+    "node.kubernetes.io/exclude-from-external-load-balancers; it also needs an interface of that node, or a BGPPeer; "
+    "with externalTrafficPolicy: Local, that node needs a pod of the Service"
+)
 
 
 @check(
     "FLT-LBS-002",
-    "Every MetalLB pool is valid and advertised, and has the addresses that Services request",
+    "Every MetalLB pool is valid, and each Service gets an address that a speaker announces",
     severity="high",
     impact="observe",
     why="A Service gets an address from a pool that is not advertised, but no packet reaches it.",
@@ -30,7 +37,7 @@ if TYPE_CHECKING:
             "metallb-address-unusable", "broken", "{object} {has|have} addresses that MetalLB cannot assign or announce"
         )
     ],
-    reads=["daemonsets.apps"],
+    reads=["daemonsets.apps", "endpointslices.discovery.k8s.io"],
 )
 def check_pools(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
@@ -38,17 +45,47 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
     require(pools, "IPAddressPool")
     daemon_sets = scope.objects("apps", "DaemonSet")
     containers = [container for obj in daemon_sets for container in obj["spec"]["template"]["spec"]["containers"]]
-    is_silent = not advertisements(scope) and any("metallb/speaker" in c.get("image", "") for c in containers)
+    has_speakers = any(re.search("metallb[/-]speaker", container.get("image", "")) for container in containers)
+    advertised = set()
     for pool in pools:
         mistakes = list(pool_mistakes(pool, scope))
-        if is_silent:
+        if has_speakers and not advertisements(scope):
             message, remedy = "there is no advertisement, so its addresses are not announced", judge.remedy
             mistakes.append(POOL.failed("not-advertised", FieldPath(pool), message, remedy))
         judge_mistakes(judge, pool, mistakes)
-    for service in scope.objects("", "Service"):
-        # A Service that has its address is served, by MetalLB or by another controller.
-        if service["spec"].get("type") == "LoadBalancer" and not value_at(service, "status.loadBalancer.ingress"):
+        advertised |= {name_of(pool)} if advertisements(scope) and not mistakes else set()
+    for state in scope.objects(GROUP, "ConfigurationState"):
+        if value_at(state, "status.result") == "Invalid" and len(advertised) == len(pools):
+            message = f"MetalLB rejects its configuration: {value_at(state, 'status.errorSummary')}"
+            judge.bad(state, seen=message, remedy="correct the object that it names", code="invalid-configuration")
+    reports_status = not cluster.capabilities.missing([f"kind:servicebgpstatuses.{GROUP}"])
+    for service in (s for s in scope.objects("", "Service") if s["spec"].get("type") == "LoadBalancer"):
+        if not value_at(service, "status.loadBalancer.ingress"):
             judge_mistakes(judge, service, service_mistakes(service, scope))
+        elif annotation_of(service, "ip-allocated-from-pool") not in advertised:
+            continue  # another controller serves it, or its pool has failed
+        elif reports_status:
+            _judge_announcement(judge, service, scope)
+        else:
+            judge.skip(service, "before version 0.15, MetalLB does not report all announcements")
+
+
+def _judge_announcement(judge: Judge, service: Object, scope: Scope) -> None:
+    key = service["metadata"]["namespace"], name_of(service)
+    statuses = (
+        obj.get("status") or {} for kind in ("L2", "BGP") for obj in scope.objects(GROUP, f"Service{kind}Status")
+    )
+    if nodes := {s.get("node", "") for s in statuses if (s.get("serviceNamespace"), s.get("serviceName")) == key}:
+        judge.ok(service, f"nodes that announce its address: {len(nodes)}")
+    elif any(
+        value_at(endpoint, "conditions.ready") is not False
+        for item in scope.by_name("discovery.k8s.io", "EndpointSlice", key[0]).values()
+        if labels_of(item).get("kubernetes.io/service-name") == key[1]
+        for endpoint in item.get("endpoints") or ()
+    ):
+        judge.bad(service, seen="no speaker announces its address", remedy=_ANNOUNCE_REMEDY, code="not-announced")
+    else:
+        judge.skip(service, "it has no ready endpoint, so MetalLB does not announce its address")
 
 
 CHECKS = [check_pools]

@@ -66,7 +66,7 @@ def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
     yield from range_mistakes(valid, address_ranges.ranges_of(neighbours))
 
 
-def _annotation(service: Object, name: str) -> str:
+def annotation_of(service: Object, name: str) -> str:
     return next(filter(None, (annotations_of(service).get(prefix + name) for prefix in PREFIXES)), "")
 
 
@@ -74,8 +74,8 @@ def _annotation(service: Object, name: str) -> str:
 def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
     """The manifests may have only some of the pools, so a request that fits none is a warning."""
     pools = {name_of(pool): pool for pool in scope.objects(GROUP, "IPAddressPool")}
-    annotation, field = _annotation(service, "loadBalancerIPs"), value_at(service, "spec.loadBalancerIP") or ""
-    at, pool = FieldPath(service, ("metadata", "annotations")), _annotation(service, "address-pool")
+    annotation, field = annotation_of(service, "loadBalancerIPs"), value_at(service, "spec.loadBalancerIP") or ""
+    at, pool = FieldPath(service, ("metadata", "annotations")), annotation_of(service, "address-pool")
     if value_at(service, "spec.type") != "LoadBalancer" or "$" in annotation + field + pool:
         return
     if annotation and field:
