@@ -5,6 +5,7 @@ groups: [externaldns.k8s.io]
 page: network-infrastructure.md
 read: the flags of its Deployment, DNSEndpoints, and its annotations on Services, Ingresses and their KubeFed overrides
 levels: [manifests, state]
+ran: v0.22.0, with a simulated Route 53
 assumed:
   prefix:
     is: external-dns.kubernetes.io/
@@ -20,6 +21,7 @@ assumed:
     at: provider/aws/aws.go
     says: the routing policies and the health check of a Route 53 record
 not_judged:
+- which routing policies Route 53 rejects, and its health checks, are taken from its documentation
 - the records at the provider; FLT-DNS-001 resolves the names that you declare
 - the routing policies of other providers than Route 53
 - other sources, such as Gateway API routes, and Services that Karmada or another engine than KubeFed copies

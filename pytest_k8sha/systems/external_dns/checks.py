@@ -107,7 +107,8 @@ def judge_shared(judge: Judge, publishers: Sequence[Publisher]) -> None:
         if first.may_share_zones(second):
             shared = [(a, b) for a in first.records for b in second.records if _is_same_name(a, b)]
             clusters = f"{first.cluster} and {second.cluster}"
-            _judge_owners(judge, first.controller, second.controller, clusters, shares_names=bool(shared))
+            shares_names = any(a.identifier == b.identifier for a, b in shared)
+            _judge_owners(judge, first.controller, second.controller, clusters, shares_names=shares_names)
             problems: dict[str, list[tuple[str, str]]] = {a.name: [] for a, _ in shared}
             problems |= {a.name: p for a, b in shared if (p := [*_conflicts(a, b)])}
             for name, conflicts in problems.items():
@@ -134,7 +135,7 @@ def _judge_owners(judge: Judge, first: Controller, second: Controller, clusters:
     elif any(a != b and "$(" not in a + b for a, b in zip(owner, other, strict=True)):
         judge.ok(name, f"{owner[0]} and {other[0]}")
     elif not (deletes or shares_names or "$(" in "".join(policies)):
-        judge.ok(name, f"both are {owner[0]}, but they delete no record and share no name")
+        judge.ok(name, f"both are {owner[0]}, but they delete no record and share none")
     elif owner != other or not (deletes or shares_names):
         judge.unsure(name, f"both are {owner[0]}, and variables that a Deployment does not show may set other flags")
     elif shares_names or (first.domains and second.domains):

@@ -85,7 +85,13 @@ def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
         if (name := key.partition("/")[2]) not in names and (near := get_close_matches(name, names, n=1, cutoff=0.85)):
             message, remedy = f"{name} is ignored", f"write {near[0]}"
             yield DNS_RECORD.failed(f"unknown-annotation:{name}", at / key, message, remedy, "warning")
-    prefixes = tuple(prefix for c in records.controllers(scope) for prefix in c.prefixes) if keys else ()
+    controllers = records.controllers(scope) if keys else []
+    for record in records.records_of(obj) if controllers else ():
+        if not any(controller.has_address(obj, record) for controller in controllers):
+            message = f"{record.name} is not published, because the Service has only a cluster IP"
+            remedy = "set the annotation target, or use the annotation internal-hostname to publish the cluster IP"
+            yield DNS_RECORD.failed("no-address", record.location, message, remedy, "warning")
+    prefixes = tuple(prefix for controller in controllers for prefix in controller.prefixes)
     if prefixes and not any(key.startswith(prefixes) for key in annotations_of(obj)):
         message = f"external-dns reads only annotations that begin with {prefixes[0]}, and ignores these"
         remedy = "add the annotations with that prefix; the default prefix changed in version 0.22"

@@ -41,10 +41,10 @@ class Record:
     def ttl(self) -> float | None:
         """In seconds; None if it is missing or invalid."""
         text = self.properties.get("ttl", "")
-        if "d" in text:
+        if "d" in text or " " in text:
             return None
-        seconds = float(text) if re.fullmatch(r"\d{1,10}", text) else durations.seconds(text)
-        return seconds if seconds and 1 <= seconds < 2**31 else None
+        seconds = float(text) if re.fullmatch(r"\+?\d{1,10}", text) else durations.seconds(text)
+        return seconds // 1 if seconds and 1 <= seconds < 2**31 else None
 
 
 def annotated(obj: Object, at: FieldPath, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) -> Iterator[Record]:
@@ -54,7 +54,9 @@ def annotated(obj: Object, at: FieldPath, prefixes: tuple[str, ...] = (ALPHA_PRE
     properties = {k.removeprefix(prefix): str(v) for k, v in annotations.items() if prefix and k.startswith(prefix)}
     source = properties.get("ingress-hostname-source")
     names = properties.get("hostname", "").replace(" ", "").split(",") if source != "defined-hosts-only" else []
-    names += [rule.get("host", "") for rule in value_at(obj, "spec.rules") or () if source != "annotation-only"]
+    if source != "annotation-only":
+        names += [rule.get("host", "") for rule in value_at(obj, "spec.rules") or ()]
+        names += [host for entry in value_at(obj, "spec.tls") or () for host in entry.get("hosts") or ()]
     if properties.get("controller", "dns-controller") == "dns-controller":
         for name in dict.fromkeys(name.rstrip(".").lower() for name in names if name):
             yield Record(name, properties, at / "metadata" / "annotations", prefix, bool(properties))
@@ -106,6 +108,13 @@ class Controller:
     def domains(self) -> list[str]:
         return [domain.strip(".").lower() for value in self.values("domain-filter") for domain in value.split(",")]
 
+    def has_address(self, obj: Object, record: Record) -> bool:
+        """False for a Service with only a cluster IP, which needs a flag or a target."""
+        kind, address = value_at(obj, "spec.type") or "ClusterIP", value_at(obj, "spec.clusterIP")
+        is_internal = obj["kind"] == "Service" and kind == "ClusterIP" and address != "None"
+        has_flag = "--publish-internal-services" in self.container.argv or self.value("publish-internal-services")
+        return not is_internal or "target" in record.properties or bool(has_flag)
+
     def records(self, scope: Scope) -> Iterator[Record]:
         """Yields the records that it publishes. With a filter that is not evaluated here, only explicit ones count."""
         filters = ("annotation-filter", "label-filter", "ingress-class", "regex-domain-filter", "exclude-domains")
@@ -114,6 +123,7 @@ class Controller:
             for obj in scope.objects(*SOURCES[source]):
                 if namespace in {"", obj["metadata"]["namespace"]} or "$(" in namespace:
                     records = (r for r in records_of(obj, self.prefixes) if r.is_explicit or not is_filtered)
+                    records = (r for r in records if self.has_address(obj, r))
                     yield from (r for r in records if not self.domains or any(is_in(r.name, d) for d in self.domains))
 
 

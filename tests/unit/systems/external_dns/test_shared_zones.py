@@ -59,6 +59,7 @@ def test_clusters_in_separate_zones_may_share_an_owner_id(edits: tuple[str, ...]
     [
         ((), Verdict.PASSED),
         (('ttl: "30"', "ttl: 3m"), Verdict.FAILED),
+        (('ttl: "30"', "ttl: 30 s"), Verdict.INCONCLUSIVE),
         (("    recordTTL: 30\n", ""), Verdict.INCONCLUSIVE),
     ],
 )
@@ -66,6 +67,23 @@ def test_the_ttl_must_be_below_the_rto(edits: tuple[str, ...], verdict: Verdict)
     judge = Judge()
     judge_ttl(judge, [publisher("east", *edits)], 180)
     assert judge.conclude()[0] is verdict
+
+
+def test_one_owner_id_is_harmless_without_deletions_and_with_separate_set_identifiers() -> None:
+    upsert = ("--policy=sync", "--policy=upsert-only")
+    judge_shared(judge := Judge(), [publisher("east", *upsert), publisher("west", *upsert, *RECORDS, *ROLE)])
+    assert judge.conclude()[0] is Verdict.PASSED
+
+
+@pytest.mark.parametrize(("flag", "names"), [("", {"api"}), (", --publish-internal-services", {"api", "shop"})])
+def test_a_cluster_ip_is_published_only_with_a_flag(flag: str, names: set[str]) -> None:
+    east = publisher("east", "type: LoadBalancer", "type: ClusterIP", "--policy=sync", f"--policy=sync{flag}")
+    assert {record.name.split(".")[0] for record in east.records} == names
+
+
+def test_the_tls_hosts_of_an_ingress_are_published() -> None:
+    ingress = {"kind": "Ingress", "metadata": {}, "spec": {"tls": [{"hosts": ["shop.example.com"]}]}}
+    assert [record.name for record in records.records_of(ingress)] == ["shop.example.com"]
 
 
 ENV_FROM = ("        env:", "        envFrom: [{secretRef: {name: credentials}}]\n        env:")
