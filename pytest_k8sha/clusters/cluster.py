@@ -68,7 +68,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         self.provider = provider
         self.run = run
         self.journal = journal
-        self._private = private
+        self._private, self._has_signer = private, True
         self.retries = Retries()
         self.ceiling = state.ceiling if ceiling is None else ceiling
         self.metadata_service = metadata_service or (NOWHERE if state.made else METADATA_SERVICE)
@@ -206,14 +206,17 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
     def user(self, name: str, groups: tuple[str, ...] = ()) -> Client:
         """Returns a client with a real client certificate for the user, signed by the provider's CA if it has one, else
-        through a CertificateSigningRequest. Impersonates the user if the impact ceiling allows no certificate."""
+        through a CertificateSigningRequest. Impersonates the user if the impact ceiling allows no certificate, or
+        if the cluster does not sign it."""
         issuer: Issuer | None = self.provider.issuer(self.state)
         if issuer is not None:
             certificate, key = issuer.issue(name, groups)
             return self.client.with_certificate(certificate, key, who=name)
-        if self.ceiling >= Impact.EXERCISE and "can:approve" in self.capabilities.known:
-            certificate, key = self._signed(name, groups)
-            return self.client.with_certificate(certificate, key, who=name)
+        if self.ceiling >= Impact.EXERCISE and self._has_signer and "can:approve" in self.capabilities.known:
+            try:
+                return self.client.with_certificate(*self._signed(name, groups), who=name)
+            except WaitTimeout:
+                self._has_signer = False
         # Users of a real cluster are always in this group; impersonation does not add it.
         return self.client.impersonate(name, (*groups, "system:authenticated"))
 
@@ -385,7 +388,6 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             signed = eventually(
                 lambda: csrs.get(name).get("status", {}).get("certificate", ""),
                 what=f"the certificate of {user} is signed",
-                timeout=60.0,
             )
         finally:
             csrs.delete(name)

@@ -6,6 +6,7 @@ import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
+from unittest.mock import patch
 from urllib.parse import urlsplit
 
 import pytest
@@ -16,11 +17,12 @@ from pytest_k8sha.clusters.kube.watch import SILENCE, watch
 from pytest_k8sha.clusters.providers.local.links import LinkDirection
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.clock import Deadline, epoch
-from pytest_k8sha.core.errors import ApiError, NotEvaluated, TransportError
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, TransportError, WaitTimeout
 from pytest_k8sha.core.model import LABEL_RUN, Run, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover.tcp_forwarder import TcpForwarder
 from pytest_k8sha.rules.denial import attribute
+from pytest_k8sha.rules.tenancy.credentials import whoami
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -182,6 +184,18 @@ def test_identities_have_real_credentials(east: Cluster, space: str) -> None:
     account = east.service_account("default", space)
     info = account.request("POST", path, body=review)["status"]["userInfo"]
     assert info["username"] == f"system:serviceaccount:{space}:default"
+
+
+def test_a_user_is_impersonated_after_one_request_that_is_not_signed(east, tmp_path):
+    cluster = Cluster(east.state, east.provider, run=east.run, private=tmp_path)
+    cluster.capabilities.known["can:approve"] = "allowed"
+    timeout = WaitTimeout("the certificate is signed", waited=30.0, attempts=9, last="")
+    with (
+        patch.object(east.provider, "issuer", return_value=None),
+        patch.object(cluster, "_signed", side_effect=timeout) as signed,
+    ):
+        assert [whoami(cluster.user(name))[0] for name in ("alice", "bob")] == ["alice", "bob"]
+    assert signed.call_count == 1
 
 
 def test_a_certificate_signed_by_the_cluster(east: Cluster) -> None:
