@@ -22,13 +22,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import apiservers
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
-from pytest_k8sha.core.errors import ApiError, K8shaError, UsageError, WaitTimeout
+from pytest_k8sha.core.errors import ApiError, K8shaError, KindNotServed, UsageError, WaitTimeout
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually
 
@@ -168,7 +169,9 @@ def _metrics(client: Client, capabilities: Capabilities) -> None:
 
 
 def _nodes(client: Client, capabilities: Capabilities) -> None:
-    nodes: list[dict[str, Any]] = client.resource("v1", "Node").list()
+    nodes: list[dict[str, Any]] = []
+    with suppress(KindNotServed):
+        nodes = client.resource("v1", "Node").list()
     usable = [n for n in nodes if not n.get("spec", {}).get("unschedulable")]
     zones = {n["metadata"].get("labels", {}).get(ZONE) for n in usable} - {None}
     simulated = [n for n in nodes if is_simulated(n)]

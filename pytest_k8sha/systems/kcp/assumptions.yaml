@@ -4,7 +4,8 @@ versions: [v0.32.3]
 groups: [tenancy.kcp.io, apis.kcp.io]
 page: tenancy-models.md
 read: the Workspaces and APIBindings of one workspace
-levels: [manifests, state]
+levels: [manifests, state, behaviour]
+ran: v0.32.3
 assumed:
   workspace_ready:
     is: Ready
@@ -18,6 +19,10 @@ assumed:
     is: [matchAll, all]
     at: config/crds/apis.kcp.io_apibindings.yaml
     says: a permission claim that covers every object, in v1alpha2 and in v1alpha1
+  access_role:
+    is: system:kcp:workspace:access
+    at: pkg/authorization/bootstrap/policy.go
+    says: the ClusterRole without which a user is denied everything in a workspace
 not_judged:
 - unknown fields, APIExports, shards, and the objects inside child workspaces
-- "the behaviour of the real program: it was not run"
+- a front proxy and several shards; the trials ran on one shard

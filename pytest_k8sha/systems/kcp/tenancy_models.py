@@ -4,12 +4,13 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 
 from pytest_k8sha.clusters.spec import PersonaOrder
-from pytest_k8sha.extension import EnvironmentFailure, GuestModel, TenantOrder, UsageError, eventually, value_at
+from pytest_k8sha.extension import EnvironmentFailure, GuestModel, Object, TenantOrder, UsageError, eventually, value_at
 from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.systems.kcp import SYSTEM, WORKSPACE
 
 RBAC = "rbac.authorization.k8s.io"
+BINDINGS, ACCESS_ROLE = (f"{RBAC}/v1", "ClusterRoleBinding"), "system:kcp:workspace:access"
 
 
 def workspace_url(parent: str, name: str) -> str:
@@ -23,6 +24,14 @@ def workspace_url(parent: str, name: str) -> str:
 def _as_host_administrator(guest: Guest) -> Access:
     host = Access.of_host(guest.cluster)
     return host.at(workspace_url(host.server["server"], guest.name))
+
+
+def _binding(guest: Guest, role: str, **metadata: object) -> Object:
+    return {
+        "metadata": metadata,
+        "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": role},
+        "subjects": [{"apiGroup": RBAC, "kind": "User", "name": guest.admin.user}],
+    }
 
 
 class KcpModel(GuestModel):
@@ -50,12 +59,12 @@ class KcpModel(GuestModel):
         eventually(
             lambda: value_at(self.find(guest), "status.phase") == "Ready", what=goal, timeout=guest.options.timeout
         )
-        binding = {
-            "metadata": {"name": f"{guest.name}-admin"},
-            "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": "cluster-admin"},
-            "subjects": [{"apiGroup": RBAC, "kind": "User", "name": guest.admin.user}],
-        }
-        client.resource(f"{RBAC}/v1", "ClusterRoleBinding").create(binding)
+        client.resource(*BINDINGS).create(_binding(guest, "cluster-admin", name=f"{guest.name}-admin"))
+        # Without this role, kcp denies the persona everything in the parent, also what the template grants.
+        uid = value_at(self.find(guest), "metadata.uid")
+        owner = {"apiVersion": f"{WORKSPACE[0]}/v1alpha1", "kind": WORKSPACE[1], "name": guest.name, "uid": uid}
+        access = _binding(guest, ACCESS_ROLE, name=f"{guest.name}-access", ownerReferences=[owner])
+        guest.cluster.resource(*BINDINGS).create(access)
 
     def access(self, guest: Guest) -> AbstractContextManager[Access]:
         workspace, admin = _as_host_administrator(guest), guest.order.personas["admin"]
