@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import RequestError, labels_of, name_of
+from pytest_k8sha.extension import NotEvaluated, RequestError, labels_of, name_of, value_at
 from pytest_k8sha.rules.tenancy.network.conditions import (
+    LAST,
     Atom,
     Comparison,
     Condition,
@@ -45,6 +47,8 @@ OF_NAMESPACE, OF_ACCOUNT = "pcns.", "pcsa."
 KUBERNETES_ORDER = 1000
 ADMIN_TIER, DEFAULT_TIER, BASELINE_TIER = (1e3, "kube-admin"), (1e6, "default"), (1e7, "kube-baseline")
 PROTOCOLS = {"6": "TCP", "17": "UDP", "132": "SCTP"}
+PROTOCOL_NAMES = ("TCP", "UDP", "SCTP", "ICMP", "ICMPv6", "UDPLite")
+ICMP = {"ICMP", "ICMPV6", "1", "58"}
 SPEC_FIELDS = {"tier", "order", "types", "ingress", "egress", "selector", "namespaceSelector", "serviceAccountSelector"}
 SPEC_FIELDS |= {"performanceHints", "doNotTrack", "preDNAT", "applyOnForward"}
 RULE_FIELDS = {"action", "protocol", "notProtocol", "ipVersion", "source", "destination", "icmp", "notICMP", "http"}
@@ -66,11 +70,20 @@ class Ranked:
 
 def read(view: ClusterView) -> Calico | None:
     policies = [obj for kind in ("NetworkPolicy", "GlobalNetworkPolicy") for obj in _objects(view, kind)]
-    policies = [obj for obj in policies if not name_of(obj).startswith(MIRRORED)]
+    policies = [*filter(is_native, policies)]
     if not policies:
         return None
+    for obj in policies:
+        rules = (rule for field in ("ingress", "egress") for rule in value_at(obj, f"spec.{field}") or ())
+        if not all(_can_decode(port) for rule in rules for _, port in _ports_of(rule)):
+            raise NotEvaluated(f"Calico reads no policy of that kind while {policy_name(obj)} has an invalid port")
     sets = [obj for kind in ("NetworkSet", "GlobalNetworkSet") for obj in _objects(view, kind)]
     return Calico(view, policies, _objects(view, "Tier"), sets)
+
+
+def is_native(obj: Object) -> bool:
+    """Calico's API server also lists the policies of Kubernetes, with a name prefix. The CRDs accept any name."""
+    return obj["apiVersion"].startswith(GROUPS[0]) or not name_of(obj).startswith(MIRRORED)
 
 
 def _objects(view: ClusterView, kind: str) -> list[Object]:
@@ -134,17 +147,19 @@ class Calico(NetworkPlugin):
         return {self.name: current, "an earlier Calico, which sorts policies of equal order differently": earlier}
 
     def _steps(self, policies: Sequence[Ranked], direction: Direction, kubernetes: KubernetesPolicies) -> Steps:
-        tiers = [
-            (ADMIN_TIER, kubernetes.admin_tier(direction, baseline=False)),
-            (BASELINE_TIER, kubernetes.admin_tier(direction, baseline=True)),
-        ]
+        admin = {at: kubernetes.admin_tier(direction, baseline=at != ADMIN_TIER) for at in (ADMIN_TIER, BASELINE_TIER)}
+        tiers: list[tuple[tuple[float, str], Steps]] = []
         for name in dict.fromkeys(ranked.tier for ranked in policies):
             members, obj = [ranked.policy for ranked in policies if ranked.tier == name], self._tiers.get(name, {})
-            steps = [step for policy in members for step in policy.steps]
-            if (obj.get("spec") or {}).get("defaultAction") != "Pass":
-                steps.append(Step(any_of(policy.isolates for policy in members), "deny"))
-            tiers.append((DEFAULT_TIER if name == "default" and not obj else (_order(obj), name), tuple(tier(steps))))
-        ordered = (step for _, each in sorted(tiers, key=lambda entry: entry[0]) for step in each)
+            steps, isolates = [step for policy in members for step in policy.steps], any_of(p.isolates for p in members)
+            position = DEFAULT_TIER if name == "default" and not obj else (_order(obj), name)
+            if admin.get(position):
+                doubt = Unknown(f"the order of Calico's policies and the admin policies in the tier {name}")
+                steps = [*_opaque(name, all_of([isolates, doubt])).steps]
+            elif (obj.get("spec") or {}).get("defaultAction") != "Pass":
+                steps.append(Step(isolates, "deny"))
+            tiers.append((position, tuple(tier(steps))))
+        ordered = (step for _, each in sorted([*tiers, *admin.items()], key=lambda entry: entry[0]) for step in each)
         passes = (step.when for ranked in policies for step in ranked.policy.steps if step.action == "pass")
         passed = Step(any_of(passes), "allow", f"{direction.lower()}: passed on by Calico, and no later tier decides")
         return (*ordered, passed, not_isolated(direction))
@@ -199,13 +214,17 @@ class Calico(NetworkPlugin):
             parts.append(negate(self._members(excluded, end)))
         for field, sign in _with_negation("nets", "notNets"):
             parts += [sign(within(end, entity[field]))] if entity.get(field) else []
+        if versions := {":" in net for net in entity.get("notNets") or ()}:  # the rule is only for their IP versions
+            parts.append(len(versions) == 2 or within(end, ["::/0" if True in versions else "0.0.0.0/0"]))
         for field, sign in _with_negation("ports", "notPorts"):
             if entity.get(field):
                 ports = any_of(map(_port, entity[field])) if end == "target" else Unknown(f"the source ports of {name}")
                 parts.append(sign(ports))
         if service := entity.get("services"):
-            home = service.get("namespace") or namespace
-            parts.append(self._view.backends(end, home, service["name"], with_ports=end == "target"))
+            if home := service.get("namespace"):
+                parts.append(self._view.backends(end, home, service["name"], with_ports=end == "target"))
+            else:  # the reference has a default for it, but the agents match nothing
+                parts.append(Unknown(f"a Service without a namespace in {name}"))
         return all_of(parts)
 
     def _members(self, selector: Condition, end: End) -> Condition:
@@ -217,6 +236,10 @@ class Calico(NetworkPlugin):
 def _validate(rule: Object) -> None:
     """Raises ValueError for a rule that the CRD accepts, and for which the agent ignores the whole policy."""
     protocol = str(rule.get("protocol", "")).upper()
+    for field, value in invalid_values(rule):
+        raise ValueError(f"{field} cannot be {value}")
+    if (rule.get("icmp") or rule.get("notICMP")) and protocol not in ICMP:
+        raise ValueError("a rule with icmp needs the protocol ICMP or ICMPv6")
     for entity in (rule.get("source") or {}, rule.get("destination") or {}):
         _entity_selector(entity, "")
         parse(entity.get("notSelector") or "")
@@ -224,6 +247,32 @@ def _validate(rule: Object) -> None:
         needs_protocol = any(protocol or str(port).replace(":", "").isdecimal() for port in ports)
         if needs_protocol and protocol not in {*PROTOCOLS, *PROTOCOLS.values()}:
             raise ValueError("a rule with ports needs the protocol TCP, UDP or SCTP")
+
+
+def invalid_values(rule: Object) -> Iterator[tuple[str, object]]:
+    """Yields the fields and values of the protocols and ports that the CRD accepts, and the agent does not."""
+    for field in ("protocol", "notProtocol"):
+        text = str(rule.get(field, "TCP")).upper()
+        if not (0 < int(text) < 256 if text.isdecimal() else text in map(str.upper, PROTOCOL_NAMES)):
+            yield field, rule[field]
+    yield from ((field, port) for field, port in _ports_of(rule) if not _is_valid(port))
+
+
+def _ports_of(rule: Object) -> list[tuple[str, object]]:
+    entities = rule.get("source") or {}, rule.get("destination") or {}
+    return [(field, port) for each in entities for field in ("ports", "notPorts") for port in each.get(field) or ()]
+
+
+def _can_decode(port: object) -> bool:
+    if numbers := re.fullmatch(r"([0-9]+)(?::([0-9]+))?", str(port)):
+        return int(numbers[1]) <= int(numbers[2] or numbers[1]) <= LAST
+    return bool(re.fullmatch(r"[A-Za-z0-9_.-]{1,128}", str(port)))
+
+
+def _is_valid(port: object) -> bool:
+    """A number is at least 1, and a name follows the rules of Kubernetes, so ``80-90`` is neither."""
+    number, name = r"0*[1-9][0-9]*(:[0-9]+)?", r"(?=.*[a-z])(?!.{16})[a-z0-9]+(-[a-z0-9]+)*"
+    return _can_decode(port) and bool(re.fullmatch(f"{number}|{name}", str(port)))
 
 
 def _with_negation(field: str, negated: str) -> list[tuple[str, Callable[[Condition], Condition]]]:
@@ -299,6 +348,4 @@ def _labels_of_set(obj: Object, namespaces: Mapping[str, Mapping[str, str]]) -> 
 
 def _port(port: int | str) -> Condition:
     start, _, end = str(port).partition(":")
-    return (
-        port_range(None, max(int(start), 1), int(end or start)) if start.isdecimal() else port_range(None, name=start)
-    )
+    return port_range(None, int(start), int(end or start)) if start.isdecimal() else port_range(None, name=start)

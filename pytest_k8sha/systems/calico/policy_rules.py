@@ -8,7 +8,13 @@ from pytest_k8sha.rules.lint.cluster_wide_policies import CUTS_OFF_SYSTEM, denie
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
-from pytest_k8sha.systems.calico.policy_evaluation import ENTITY_FIELDS, RULE_FIELDS
+from pytest_k8sha.systems.calico.policy_evaluation import (
+    ENTITY_FIELDS,
+    ICMP,
+    PROTOCOL_NAMES,
+    RULE_FIELDS,
+    invalid_values,
+)
 
 KINDS = ("NetworkPolicy", "GlobalNetworkPolicy")
 ACTIONS = ("Allow", "Deny", "Log", "Pass")
@@ -75,8 +81,15 @@ def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
         yield invalid("invalid-action", at / "action", message, f"use one of {', '.join(ACTIONS)}")
     elif rule.get("http") and rule["action"] != "Allow":
         yield invalid("http-not-allowed", at / "http", "only an Allow rule can have http", "allow the other requests")
-    if rule.get("icmp") and protocol not in {"ICMP", "ICMPV6", "1", "58"}:
+    if rule.get("icmp") and protocol not in ICMP:
         yield invalid("icmp-without-protocol", at / "icmp", "icmp needs its protocol", "set protocol to ICMP or ICMPv6")
+    for field, value in invalid_values(rule):
+        if "$" not in str(value):
+            remedy = f"use one of {', '.join(PROTOCOL_NAMES)}, or the number of a protocol"
+            remedy = (
+                "write a port from 1 to 65535, a range such as '80:90', or a name" if field.endswith("s") else remedy
+            )
+            yield invalid(f"invalid-value:{field}", at, f"{field} cannot be {value}", remedy)
     for name in ("source", "destination"):
         end, location = rule.get(name) or {}, at / name
         yield from unknown_fields(end, ENTITY_FIELDS, location, INVALID_POLICY)
@@ -87,6 +100,9 @@ def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
             yield invalid("ports-without-protocol", location, message, "set protocol: TCP or UDP")
         if ports and end.get("services") and name == "destination":
             yield invalid("ports-with-service", location, "a rule with services cannot have ports", "remove the ports")
+        if end.get("services") and not end["services"].get("namespace"):
+            message = "services has no namespace, so the rule matches nothing"
+            yield UNUSED_POLICY.failed("service-without-namespace", location, message, "add the Service's namespace")
         for cidr in (*(end.get("nets") or ()), *(end.get("notNets") or ())):
             try:
                 ip_network("::/0" if "$" in cidr else cidr, strict=False)

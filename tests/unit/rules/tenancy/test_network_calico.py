@@ -66,6 +66,9 @@ def test_a_syntax_error_is_reported(text: str) -> None:
         (f"source: {{{SHOP}, selector: a == 'b' && a != 'b'}}", CLOSED),
         ("source: {nets: [10.0.0.0/8]}", EVERY_PORT),
         ("source: {notNets: [10.0.0.0/8]}", CLOSED),
+        ("source: {notNets: ['fd00::/8']}", CLOSED),
+        ("source: {notNets: ['fd00::/8', 192.168.0.0/16]}", EVERY_PORT),
+        ("source: {services: {name: web}}", UNKNOWN),
         ("source: {nets: [10.2.0.0/16]}", UNKNOWN),
         ("protocol: 6, destination: {ports: [sql, '80:90', 443]}", "TCP 80-90, 443, 5432"),
         ("protocol: UDP, destination: {notPorts: ['2:65535']}", "UDP 1"),
@@ -100,6 +103,8 @@ OPEN = network_policy("bank", "{ingress: [{}]}")
         ([SECURITY, policy(PASS, DENY, spec="tier: security"), OPEN], EVERY_PORT),
         ([SECURITY, policy(PASS, spec="tier: security"), network_policy("bank")], CLOSED),
         ([resource(f"Tier.{CRD}", "audit", "{order: 1, defaultAction: Pass}"), policy(spec="tier: audit")], EVERY_PORT),
+        ([policy(ALLOW, path="bank/knp.default.p"), network_policy("bank")], EVERY_PORT),
+        ([policy(ALLOW, path="bank/knp.default.p", group="projectcalico.org"), network_policy("bank")], CLOSED),
         ([policy(DENY, spec="tier: missing")], UNKNOWN),
         ([policy(DENY, path="g", spec="namespaceSelector: team == 'lab'")], EVERY_PORT),
         ([policy(DENY, path="g", spec="selector: projectcalico.org/namespace == 'bank'")], CLOSED),
@@ -111,6 +116,16 @@ OPEN = network_policy("bank", "{ingress: [{}]}")
 )
 def test_tiers_and_order(objects: list[Object], expected: str) -> None:
     assert answer(*objects) == expected
+
+
+def test_the_order_among_admin_policies_is_not_decided() -> None:
+    """Calico sorts its own policies in the tier kube-admin together with the admin policies."""
+    rules = "[{action: Deny, from: [{namespaces: {}}]}]"
+    spec = f"{{tier: Admin, priority: 10, subject: {{namespaces: {{}}}}, ingress: {rules}}}"
+    admin = resource("ClusterNetworkPolicy.policy.networking.k8s.io", "admin", spec)
+    tier = resource(f"Tier.{CRD}", "kube-admin", "{order: 1000, defaultAction: Pass}")
+    allow = policy(ALLOW, spec="tier: kube-admin, order: 1")
+    assert (answer(tier, allow), answer(tier, admin, allow)) == (EVERY_PORT, UNKNOWN)
 
 
 def test_a_denial_by_label_stops_only_the_running_pod() -> None:
@@ -140,6 +155,14 @@ def test_a_service_stands_for_its_pods_and_target_ports() -> None:
         ("destination: {ports: [53]}", UNKNOWN),
         ("protocol: ICMP, source: {notPorts: ['1:9']}", UNKNOWN),
         ("destination: {selector: a = b}", UNKNOWN),
+        ("protocol: HTTP", UNKNOWN),
+        ("protocol: 0", UNKNOWN),
+        ("notProtocol: ANY", UNKNOWN),
+        ("icmp: {type: 8}", UNKNOWN),
+        ("protocol: TCP, destination: {ports: ['0:1024']}", UNKNOWN),
+        ("protocol: TCP, destination: {ports: ['80-90']}", UNKNOWN),
+        ("destination: {ports: [HTTP]}", UNKNOWN),
+        ("protocol: udplite", CLOSED),
         ("destination: {ports: [sql]}", CLOSED),
         ("protocol: 17, destination: {ports: [53]}", CLOSED),
     ],
@@ -149,6 +172,12 @@ def test_one_invalid_rule_invalidates_the_policy(field: str, rule: str, expected
     """The CRD accepts these rules. The agent then ignores the whole policy, in both directions."""
     spec = f"{{types: [Ingress, Egress], {field}: [{{action: Log, {rule}}}]}}"
     assert answer(resource(f"NetworkPolicy.{CRD}", "bank/p", spec)) == expected
+
+
+@pytest.mark.parametrize(("port", "expected"), [(0, CLOSED), ("90:80", UNKNOWN), ("80,443", UNKNOWN), (65536, UNKNOWN)])
+def test_a_port_that_calico_cannot_decode_puts_the_other_policies_in_doubt(port: int | str, expected: str) -> None:
+    broken = policy(f"{{action: Allow, protocol: TCP, destination: {{ports: [{port!r}]}}}}", path="lab/broken")
+    assert answer(broken, policy(DENY)) == expected
 
 
 def test_a_negated_selector_only_narrows_a_positive_one() -> None:
