@@ -147,12 +147,12 @@ def _only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
     narrow = network_policies.narrow(survey).promises(cells, survey.every_node)
     exempt = {cell for cell in cells if set(narrow[cell].why) & {OWN_NODE, ITSELF}}
     closed = [cell for cell in cells if narrow[cell].expected is Expected.BLOCKED]
-    # An unevaluated policy may name a node or the API server, but not the namespace that the run has just created.
+    # An unevaluated policy may name a node, the API server or a visitor, but not the namespace of the outsiders.
     maybe_declared = {
         cell
         for cell in closed
         if survey.table.result_of(cell).outcome.through
-        and not is_subject_to_policies(cell.target)
+        and (not is_subject_to_policies(cell.target) or cell.source.namespace.name in survey.visitors)
         and survey.rules.overruling(cell.source, cell.target, allowed=False)
     }
     judge_cells(judge, survey, [cell for cell in closed if cell not in maybe_declared], Expected.BLOCKED)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network.endpoints import Address, Place, Pod, Service
-from pytest_k8sha.rules.tenancy.network.evaluate import exemption, host_of
+from pytest_k8sha.rules.tenancy.network.evaluate import OWN_NODE, exemption, host_of, is_subject_to_policies
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
@@ -187,6 +187,9 @@ def expect(policies: Sequence[Policy], admin: Sequence[AdminPolicy], cell: Cell,
     def at_backend(end: Place, port: int) -> Promise:
         if cell.route is not Route.NODE_PORT:
             decision = above.evaluate(policies, admin, cell.source, end, cell.protocol, port)
+            to_node = decision.why == (OWN_NODE,) and is_subject_to_policies(cell.source)
+            if to_node and not above.side(policies, admin, "Egress", cell.source, end, cell.protocol, port)[0]:
+                return Promise(Expected.UNDEFINED, decision.why)  # Calico applies egress policies to it
             return Promise(Expected.OPEN if decision else Expected.BLOCKED, decision.why)
         entry_node = next((node for node in nodes if node.ip == cell.host), Address(cell.host))
         egress = [side("Egress", cell.source, end, port), side("Egress", cell.source, entry_node, cell.port)]

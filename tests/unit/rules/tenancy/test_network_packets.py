@@ -100,6 +100,15 @@ def test_packets_that_arrive_fail_whatever_is_written() -> None:
     assert verdicts(survey, "crd.antrea.io") == [FAILED, FAILED, INCONCLUSIVE, FAILED, INCONCLUSIVE]
 
 
+def test_a_policy_of_the_network_plugin_may_name_a_visitor() -> None:
+    """The same packets from a namespace that stands for no visitor fail."""
+    survey = surveyed(rules_of(*CILIUM), lambda cell: within_namespaces(cell) or cell.source in PROBES["outside"])
+    assert verdicts(survey)[1] is FAILED
+    visitor: Any = SimpleNamespace(port=8080)
+    survey.visitors = {"outside": visitor}
+    assert verdicts(survey)[1] is INCONCLUSIVE
+
+
 def test_a_mesh_does_not_excuse_unenforced_network_policies() -> None:
     """It cannot allow what they deny."""
     mesh = custom("AuthorizationPolicy.security.istio.io", "istio-system")

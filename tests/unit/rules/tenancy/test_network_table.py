@@ -65,6 +65,12 @@ def test_a_node_port_promises_only_what_every_reading_agrees_on() -> None:
     assert expect([], [], far, NODES).expected is Expected.OPEN
 
 
+def test_the_network_plugin_decides_whether_an_isolated_pod_reaches_its_node() -> None:
+    (cell,) = cells([WEB], [Listener(NODE1, (("TCP", 10250),))])
+    assert expect([DENY], [], cell, NODES).expected is Expected.UNDEFINED
+    assert expect([], [], cell, NODES).expected is Expected.OPEN
+
+
 def _table(outcome: Outcome, lifted: Outcome | None, *policies: object) -> Table:
     cell = cells([OTHER], [Listener(WEB, (("TCP", 8080),))])[0]
     promise = expect(list(policies), [], cell, NODES)  # type: ignore[arg-type]
