@@ -12,7 +12,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.boundary.pods import watched
-from tests.kind import cilium_rig, kind_clusters, mesh_rig, stateful_rig
+from tests.kind import calico_rig, cilium_rig, kind_clusters, mesh_rig, plugin_rig, stateful_rig
 from tests.kind.kind_clusters import Images
 from tests.kind.mesh_rig import Ground, Stage
 from tests.matrix import Matrix
@@ -81,7 +81,16 @@ def stage(ground: Ground, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
 @pytest.fixture(scope="session")
 def cilium_name(images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The name of a kind cluster whose network plugin is Cilium."""
-    with cilium_rig.running(tmp_path_factory.mktemp("cilium"), images) as name:
+    folder = tmp_path_factory.mktemp("cilium")
+    with plugin_rig.running("cilium", folder, images, cilium_rig.image(), cilium_rig.objects()) as name:
+        yield name
+
+
+@pytest.fixture(scope="session")
+def calico_name(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """The name of a kind cluster whose network plugin is Calico."""
+    folder = tmp_path_factory.mktemp("calico")
+    with plugin_rig.running("calico", folder, images, calico_rig.image(engine, folder), calico_rig.objects()) as name:
         yield name
 
 

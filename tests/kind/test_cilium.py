@@ -19,7 +19,7 @@ from pytest_k8sha.suites.availability import network_replica_loss
 from pytest_k8sha.systems.cilium.network_components import LEASE
 from tests import detection
 from tests.integration.commands import Home
-from tests.kind import cilium_rig, kind_clusters
+from tests.kind import cilium_rig, kind_clusters, plugin_rig
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
@@ -32,8 +32,8 @@ MUTANT_LIMIT = 30.0
 
 @pytest.fixture
 def cluster(cilium_name: str, images: Images, tmp_path: Path) -> Iterator[Cluster]:
-    with kind_clusters.fleet(tmp_path, cilium_rig.order(cilium_name, images)) as fleet:
-        cilium_rig.await_ready(fleet["east"])
+    with kind_clusters.fleet(tmp_path, plugin_rig.order(cilium_name, images)) as fleet:
+        plugin_rig.await_ready(fleet["east"], *cilium_rig.SELECTORS)
         yield fleet["east"]
         assert SUFFIX not in json.dumps([pod["spec"] for pod in fleet["east"].resource("v1", "Pod").list()])
 
@@ -46,7 +46,7 @@ def test_one_command_shows_that_a_replica_can_be_lost(
     (tmp_path / "user").mkdir()
     home = Home(tmp_path / "user")
     completed = home.run(
-        "run", *checks, "--cluster", cilium_rig.order(cilium_name, images), "--impact=disrupt", "--out=out"
+        "run", *checks, "--cluster", plugin_rig.order(cilium_name, images), "--impact=disrupt", "--out=out"
     )
     results = {result.name: result for result in load(list((home.work / "out").rglob("record.jsonl"))).results}
     for check, result in results.items():
@@ -63,14 +63,14 @@ def test_one_command_shows_that_a_replica_can_be_lost(
 @contextmanager
 def mutated(cluster: Cluster, cilium_name: str, check: str, *, restart_operator: bool = False) -> Iterator[None]:
     def install(objects: list[dict[str, object]]) -> None:
-        cilium_rig.apply(cilium_name, objects)
+        plugin_rig.apply(cilium_name, objects)
         if restart_operator:
             scale = ("-n", "kube-system", "scale", "deployment/cilium-operator")
-            cilium_rig.kubectl(cilium_name, *scale, "--replicas=0")
-            cilium_rig.kubectl(cilium_name, "-n", "kube-system", "delete", "pods", "-l", "name=cilium-operator")
-            cilium_rig.kubectl(cilium_name, "-n", "kube-system", "delete", "lease", LEASE)
-            cilium_rig.kubectl(cilium_name, *scale, "--replicas=2")
-            cilium_rig.await_ready(cluster)
+            plugin_rig.kubectl(cilium_name, *scale, "--replicas=0")
+            plugin_rig.kubectl(cilium_name, "-n", "kube-system", "delete", "pods", "-l", "name=cilium-operator")
+            plugin_rig.kubectl(cilium_name, "-n", "kube-system", "delete", "lease", LEASE)
+            plugin_rig.kubectl(cilium_name, *scale, "--replicas=2")
+            plugin_rig.await_ready(cluster, *cilium_rig.SELECTORS)
 
     try:
         install(MUTANTS[check].changed(cilium_rig.objects()))

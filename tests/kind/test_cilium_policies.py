@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import json
-from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -14,9 +12,10 @@ from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, ClusterScope
 from pytest_k8sha.systems.cilium import policy_rules
-from tests.kind import cilium_policies, cilium_rig, kind_clusters
-from tests.kind.cilium_policies import IGNORED, NAMESPACE, Object
+from tests.kind import cilium_policies, cilium_rig, kind_clusters, plugin_rig, policy_packets
+from tests.kind.cilium_policies import NAMESPACE
 from tests.kind.kind_clusters import Images
+from tests.kind.policy_packets import IGNORED, Object, agreement
 
 SEEDS = 20
 
@@ -56,13 +55,13 @@ INVALID = [
 
 @pytest.fixture(scope="module")
 def testbed(cilium_name: str, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
-    with kind_clusters.fleet(tmp_path_factory.mktemp("run"), cilium_rig.order(cilium_name, images)) as fleet:
-        cilium_rig.await_ready(fleet["east"])
-        with cilium_policies.testbed(fleet["east"]) as result:
+    with kind_clusters.fleet(tmp_path_factory.mktemp("run"), plugin_rig.order(cilium_name, images)) as fleet:
+        plugin_rig.await_ready(fleet["east"], *cilium_rig.SELECTORS)
+        with policy_packets.testbed(fleet["east"]) as result:
             yield result
 
 
-def policy_of(text: str, testbed: cilium_policies.Testbed) -> Object:
+def policy_of(text: str, testbed: policy_packets.Testbed) -> Object:
     shop, bank = testbed.namespaces
     for name, value in {"$shop": shop, "$NAMESPACE": f"'{NAMESPACE}'", "$IGNORED": IGNORED}.items():
         text = text.replace(name, value)
@@ -71,34 +70,21 @@ def policy_of(text: str, testbed: cilium_policies.Testbed) -> Object:
     return {"apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy", "metadata": metadata, "spec": spec}
 
 
-def agreement(testbed: cilium_policies.Testbed, title: str, cases: Iterable[list[Object]]) -> Counter[str]:
-    """Asserts that each packet does what the evaluator decided, and returns the number of connections by outcome."""
-    totals, disagreements = Counter[str](), list[str]()
-    for policies in cases:
-        outcomes = testbed.compare(policies)
-        totals.update(outcomes.values())
-        if wrong := {connection: text for connection, text in outcomes.items() if text.startswith("wrong")}:
-            disagreements.append(f"{json.dumps(policies)}: {len(wrong)} connections, such as {[*wrong.items()][:2]}")
-    print(f"evaluator against packets, {title}: {dict(totals)}")  # noqa: T201 - the figures
-    assert not disagreements, "\n".join(disagreements)
-    return totals
-
-
-def test_seeded_policies(testbed: cilium_policies.Testbed) -> None:
+def test_seeded_policies(testbed: policy_packets.Testbed) -> None:
     cases = (cilium_policies.generate(seed, testbed.namespaces) for seed in range(SEEDS))
     totals = agreement(testbed, f"{SEEDS} seeds", cases)
     assert totals["undecided"] == 0
     assert min(totals["open"], totals["closed"]) > totals.total() / 4
 
 
-def test_unusual_policies(testbed: cilium_policies.Testbed) -> None:
+def test_unusual_policies(testbed: policy_packets.Testbed) -> None:
     """An invalid policy is undecided, because the agents may still enforce an earlier version of it."""
     assert agreement(testbed, "unusual policies", ([policy_of(text, testbed)] for text in UNUSUAL))["undecided"] == 0
     for text in (*NOT_EVALUATED, *INVALID):
         assert agreement(testbed, text, [[policy_of(text, testbed)]])["undecided"] > 0
 
 
-def test_the_linter_rejects_what_the_operator_rejects(testbed: cilium_policies.Testbed) -> None:
+def test_the_linter_rejects_what_the_operator_rejects(testbed: policy_packets.Testbed) -> None:
     resource = testbed.cluster.resource("cilium.io/v2", "CiliumNetworkPolicy")
     scope, verdicts = ClusterScope(testbed.cluster, (), "cilium-config"), {}
     for text in (*UNUSUAL, *NOT_EVALUATED, *INVALID):

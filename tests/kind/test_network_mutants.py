@@ -90,6 +90,7 @@ class Setups:
     folder: Path
     matrix: Matrix
     together: list[str]
+    variants: Mapping[str, Mutant] = field(default_factory=lambda: MUTANTS)
     done: dict[str, dict[str, Judge]] = field(default_factory=dict)
 
     def judges(self, name: str) -> dict[str, Judge]:
@@ -132,7 +133,7 @@ class Setups:
 
     def _make(self, name: str, shared: Tenant | None) -> Setup:
         """The good set-up is a tenant that declares all there is. A mutant that changes its neighbour has its own."""
-        mutant = MUTANTS.get(name) or Mutant(title="good", checks=list(EVERY), base="database")
+        mutant = self.variants.get(name) or Mutant(title="good", checks=list(EVERY), base="database")
         neighbour = shared if shared and "${neighbour}" not in str(mutant.overlay) else self._neighbour()
         addresses = {"database": usable_nodes(self.cluster)[-1].ip, "metadata": self.cluster.metadata_service}
         values = {"neighbour": neighbour.name, "tenant": "${tenant}", **addresses}

@@ -6,7 +6,8 @@ groups:
 - operator.tigera.io
 page: network-infrastructure.md
 read: its policies, tiers and network sets; IP pools, BGP and Felix settings, the Installation and `calico-config`; the pods of Typha and calico-node, TigeraStatus and CalicoNodeStatus
-levels: [manifests, state]
+levels: [manifests, state, behaviour]
+ran: v3.32.1
 assumed:
   policies:
     is:
@@ -20,7 +21,7 @@ assumed:
   mirrored:
     is: [knp., kanp., kbanp., kcnp.]
     at: https://github.com/projectcalico/calico/blob/01fb9dc40dc0bffd8f63d3365c108d8888d00353/libcalico-go/lib/names/policy.go
-    says: the name prefixes of the Kubernetes policies that Calico translates into its own
+    says: the name prefixes under which Calico's API server lists the policies of Kubernetes
   kubernetes_order:
     is: "1000"
     at: https://github.com/projectcalico/calico/blob/87c15906f20c4ca1fda55af92295e7678b0cc0b2/libcalico-go/lib/backend/k8s/conversion/conversion.go
@@ -54,7 +55,7 @@ assumed:
     at: https://docs.tigera.io/calico-cloud/network-policy/default-deny
     says: a default deny applies to every namespace, and should leave out the pods of the system
 not_judged:
-- the trial for the loss of a Typha replica was not run against the real program
+- only VXLAN with iptables was run, from Calico's manifest; BGP, eBPF, IPv6, the Tigera operator and Calico's API server are supported for manifests and state only
 - a cluster without the CRDs of `crd.projectcalico.org`, such as one that stores Calico's data in etcd
+- TEN-NET-003, TEN-NET-010 and TEN-NET-013 can be inconclusive for a tenant that has only policies of Calico
 - policies for host endpoints, and source ports in rules
-- the evaluation of its policies was not compared with packets

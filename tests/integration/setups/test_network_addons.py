@@ -44,7 +44,8 @@ def good(system: System) -> list[dict[str, Any]]:
 @pytest.mark.parametrize("system", [cilium.SYSTEM, calico.SYSTEM], ids=lambda system: system.name)
 def test_the_real_crds_accept_the_good_set_up_and_each_mutant(east: Cluster, system: System) -> None:
     """The validation is strict, so an unknown field is an error."""
-    variants = [good(system), *(mutant.changed(good(system)) for mutant in mutants.of_system(system).values())]
+    of_state = [mutant for mutant in mutants.of_system(system).values() if mutant.base == "good"]
+    variants = [good(system), *(mutant.changed(good(system)) for mutant in of_state)]
     for obj in (obj for objects in variants for obj in objects):
         if "/" in obj["apiVersion"] and obj["kind"] not in WITHOUT_REAL_CRD:
             assert east.resource(obj["apiVersion"], obj["kind"]).create(obj, dry_run=True)["spec"]

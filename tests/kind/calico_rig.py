@@ -1,0 +1,94 @@
+"""The image and the objects of Calico with Typha, in VXLAN mode.
+
+The tests need `PROGRAMS` on PATH. The folder ``calico-node.files`` beside ``calico-node`` has two parts of the same
+release: the manifest ``calico-typha.yaml``, and ``filesystem``, the start scripts of the agent's image.
+"""
+
+from __future__ import annotations
+
+import copy
+import hashlib
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from pytest_k8sha.systems.kind.engine import Engine
+from tests.third_party import documents, program
+
+PROGRAMS = {
+    "calico-node": "usr/bin/calico-node",
+    "calico-typha": "usr/bin/calico-typha",
+    "calico-cni": "opt/cni/bin/calico",
+    "calico-cni-install": "opt/cni/bin/install",
+}
+"""The path of each program in the image."""
+DOCKERFILE = """
+FROM {base}
+RUN apt-get update -q && apt-get install -qy --no-install-recommends conntrack iproute2 ipset iptables kmod nftables \
+runit && rm -rf /var/lib/apt/lists /etc/service && mkdir -p /opt/cni/bin && ln -s calico /opt/cni/bin/calico-ipam
+COPY root/ /
+CMD ["start_runit"]
+"""
+SELECTORS = ("k8s-app=calico-node", "k8s-app=calico-typha")
+AGENT_VARIABLES = {
+    "FELIX_USAGEREPORTINGENABLED": "false",
+    "FELIX_AWSSRCDSTCHECK": "DoNothing",
+    "FELIX_DebugSkipCTLBCleanup": "true",  # a program that was built without cgo cannot remove eBPF programs
+    "CLUSTER_TYPE": "k8s",
+    "CALICO_IPV4POOL_CIDR": "10.244.0.0/16",
+    "CALICO_IPV4POOL_IPIP": "Never",
+    "CALICO_IPV4POOL_VXLAN": "Always",
+}
+
+
+def _files() -> Path:
+    folder = program("calico-node").with_name("calico-node.files")
+    if not folder.is_dir():
+        pytest.skip(f"not run: {folder.name} is not beside calico-node")
+    return folder
+
+
+def _image_name() -> str:
+    content = [DOCKERFILE, *(program(name).stat().st_mtime_ns for name in PROGRAMS)]
+    return f"localhost/k8sha/calico:{hashlib.sha256(repr(content).encode()).hexdigest()[:10]}"
+
+
+def image(engine: Engine, folder: Path) -> str:
+    """Returns the name of one image for all containers. Builds it if the programs have changed."""
+    name, files, root = _image_name(), _files(), folder / "root"
+    if not engine.has_image(name):
+        shutil.copytree(files / "filesystem" / "etc", root / "etc")
+        shutil.copytree(files / "filesystem" / "sbin", root / "usr" / "sbin")
+        for source, target in PROGRAMS.items():
+            (root / target).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(program(source), root / target)
+        base = "rig/bookworm:latest" if engine.has_image("rig/bookworm:latest") else "debian:bookworm-slim"
+        (folder / "Dockerfile").write_text(DOCKERFILE.format(base=base))
+        try:
+            engine.run("build", "--network=host", "-t", name, str(folder), timeout=900)
+        finally:
+            shutil.rmtree(root)
+    return name
+
+
+def objects() -> list[dict[str, Any]]:
+    """Returns Calico's manifest with two replicas of Typha, and without BGP, eBPF and calico-kube-controllers."""
+    items = copy.deepcopy(documents(_files() / "calico-typha.yaml"))
+    items = [obj for obj in items if obj["metadata"]["name"] != "calico-kube-controllers"]
+    config, agents, typha = (
+        next(obj for obj in items if obj["kind"] == kind) for kind in ("ConfigMap", "DaemonSet", "Deployment")
+    )
+    config["data"]["calico_backend"], typha["spec"]["replicas"] = "vxlan", 2
+    agent_pod, typha_pod = (obj["spec"]["template"]["spec"] for obj in (agents, typha))
+    agent_pod["initContainers"] = [each for each in agent_pod["initContainers"] if each["name"] == "install-cni"]
+    for container in (*agent_pod["initContainers"], *agent_pod["containers"], *typha_pod["containers"]):
+        container["image"] = _image_name()
+    (agent,), (server,) = agent_pod["containers"], typha_pod["containers"]
+    agent["env"] = [variable for variable in agent["env"] if variable["name"] not in AGENT_VARIABLES]
+    agent["env"] += [{"name": name, "value": value} for name, value in AGENT_VARIABLES.items()]
+    agent["livenessProbe"]["exec"]["command"].remove("-bird-live")
+    agent["readinessProbe"]["exec"]["command"].remove("-bird-ready")
+    server["command"], server["securityContext"]["runAsUser"] = ["calico-typha"], 999  # as in Typha's own image
+    return items
