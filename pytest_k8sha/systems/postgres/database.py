@@ -86,6 +86,13 @@ class PostgresDatabase(RestorableDatabase):
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> PostgresSession:
         return PostgresSession(self.sql(member, timeout=timeout))
 
+    def replication(self) -> Replication:
+        """Its operator's settings count too, also if the plan names the database."""
+        replication = super().replication()
+        labels = {f"{key}={value}" for pod in self.pods() for key, value in labels_of(pod).items()}
+        explain = next((f.explain for f in POSTGRES_FAMILIES if f.explain and set(f.marks.split(",")) <= labels), None)
+        return explain(self, replication) if explain else replication
+
     def client_sessions(self, server: Server, endpoint: Endpoint, table: str, timeout: float) -> Iterator[Session]:  # noqa: ARG002
         """Most operators let the superuser log in only over the Unix socket. The second login is a temporary role."""
         yield PostgresSession.connect(server, timeout)
@@ -173,7 +180,7 @@ class Postgres(PostgresDatabase):
         return self.server
 
     def replication(self) -> Replication:
-        replication = super().replication()
+        replication = PodDatabase.replication(self)
         return self.family.explain(self, replication) if self.family.explain else replication
 
     def _may_be_managed(self) -> bool:
