@@ -43,11 +43,13 @@ RUN set -e; export DEBIAN_FRONTEND=noninteractive; apt-get update -q; mkdir /mad
   apt-get download postgresql-15-cron postgresql-15-pg-stat-kcache postgresql-15-pgextwlist postgresql-15-set-user \
     postgresql-plpython3-15 pgbouncer python3-pystache python3-requests python3-idna python3-certifi python3-chardet \
     python3-charset-normalizer; \
-  for package in *.deb; do dpkg -x $package /made; done; cd /made; rm -rf etc lib usr/share/doc usr/lib/postgresql/*/lib/bitcode; \
+  for package in *.deb; do dpkg -x $package /made; done; cd /made; rm -rf etc lib\
+ usr/share/doc usr/lib/postgresql/*/lib/bitcode; \
   mkdir -p usr/lib/locale etc/ssl/certs; localedef --no-archive --prefix /made -i en_US -f UTF-8 en_US.UTF-8; \
   for name in chpst runsv runsvdir sv dumb-init openssl pgrep curl jq pigz envsubst flock which; do \
     cp -L $(command -v $name) usr/bin/; done; cp /etc/ssl/openssl.cnf etc/ssl/; \
-  for library in $(ldd usr/bin/* usr/sbin/* usr/lib/postgresql/15/lib/*.so | grep -o '/lib/[^ ]* (0x' | cut -d ' ' -f 1 | sort -u); do \
+  for library in $(ldd usr/bin/* usr/sbin/* usr/lib/postgresql/15/lib/*.so | grep -o '/lib/[^ ]* (0x' |\
+ cut -d ' ' -f 1 | sort -u); do \
     cp -L --parents /usr$library .; done
 FROM {base}
 USER 0

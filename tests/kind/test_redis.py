@@ -43,7 +43,7 @@ def with_wait(name: str, base: str, engine: str, app: str) -> Mutant:
 SENTINEL = with_wait("redis-sentinel", "sentinel", "Redis", "carts")
 CLUSTER = with_wait("valkey-cluster", "cluster", "Valkey", "stock")
 SHARDS = ["0-5460", "5461-10922", "10923-16383"]
-MUTANTS = list(mutants.of_system(SYSTEM).values())
+MUTANTS = list(mutants.load([SYSTEM.fixtures / "mutants" / "trials"]).values())
 SETUPS = {setup.name: setup for setup in (SENTINEL, CLUSTER, *MUTANTS)}
 
 CODES = {

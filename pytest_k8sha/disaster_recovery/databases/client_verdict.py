@@ -56,7 +56,7 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
     if (outage is None or outage.hi > limit) and client.was_restarted():
         judge.unsure(subject, f"the client ran in the container of {client.pod}, which was restarted")
         return ""
-    remedy = _SENTINEL_REMEDY if endpoint.monitored else _SERVICE_REMEDY
+    remedy = _SENTINEL_REMEDY if endpoint.monitored else case.service_remedy or _SERVICE_REMEDY
     if client.stays_on_replica:
         remedy = _RECONNECT_REMEDY
     if endpoint.is_proxy:

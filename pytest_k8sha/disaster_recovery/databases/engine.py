@@ -116,6 +116,8 @@ class Replication:
     prevents: frozenset[str] = frozenset()
     """Which of ``stale-read``, ``value-vanished`` and ``own-write-missing`` the product's documentation rules out with
     these settings."""
+    service_remedy: str = ""
+    """For a Service that does not follow a failover, if an operator generates it."""
 
 
 class Session(Protocol):

@@ -123,6 +123,10 @@ class Case:
         return self.resumed is not None and not (self._isolates_primary and self.resumed.member == self.writing.leader)
 
     @property
+    def service_remedy(self) -> str:
+        return self.replication.service_remedy if self.replication else ""
+
+    @property
     def remedies(self) -> FailoverRemedies:
         matching = (remedies for remedies in FAILOVER_REMEDIES if str(self).startswith(f"{remedies.engine} "))
         general, replication = next(matching, FailoverRemedies("")), self.replication

@@ -143,7 +143,8 @@ def _judge_services(judge: Judge, case: Case) -> None:
             f"{_subject(case)}: Service {name} during the partition",
             seen=observation if problem else "it leads to the new primary",
             rule="a Service for writes leads only to the primary",
-            remedy="a partitioned member cannot remove its own role label: use a readiness probe that fails on a "
+            remedy=case.service_remedy
+            or "a partitioned member cannot remove its own role label: use a readiness probe that fails on a "
             "member that is neither the primary nor replicating from it",
             code="service-wrong-member",
         )
@@ -155,7 +156,7 @@ def _judge_services(judge: Judge, case: Case) -> None:
         judge.unsure(f"{_subject(case)}: Services", str(error))
         return
     rule = "a Service for writes leads to the primary"
-    remedy = "select the primary by a label that the failover moves, not by the name of a pod"
+    remedy = case.service_remedy or "select the primary by a label that the failover moves, not by the name of a pod"
     for name, problem in problems.items():
         subject = f"{_subject(case)}: Service {name}"
         observation = f"after the failover {problem or 'it leads to the primary'}"

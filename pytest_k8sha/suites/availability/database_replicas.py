@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
@@ -31,6 +31,9 @@ if TYPE_CHECKING:
 
 CATCH_UP_TIMEOUT = 45.0
 """Seconds for a restarted replica to receive a new write after its pod is ready."""
+
+ATTACH_TIMEOUT = 90.0
+"""Seconds for an operator to make a replica of a server that has started as a primary."""
 
 _check = partial(check, impact="disrupt", controls=CONTROLS, requires=["nodes:real"])
 
@@ -70,16 +73,26 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         except NotRecovered:
             lagging = {replica: f"its pod was not ready within {REJOIN_TIMEOUT:g} s"}
         else:
-            await_primary(database)
-            if len(database.members()) < len(members):
-                raise Inconclusive(f"{replica} was restarted, and no new pod is known as a member in its place")
-            lagging = database.lagging(CATCH_UP_TIMEOUT)
+            lagging = _lagging_after_restart(database, replica, len(members))
     except K8shaError as error:
         judge.unsure(database, str(error))
         return
     problems = "; ".join(f"{member}: {problem}" for member, problem in lagging.items())
     observation = f"{replica} was restarted; {problems or f'it had a new write after {clock.now() - started:.0f} s'}"
     judge.that(not lagging, database, seen=observation, code="replication-not-restarted", namespace=database.namespace)
+
+
+def _lagging_after_restart(database: Database, replica: str, members: int) -> dict[str, str]:
+    try:
+        await_primary(database, ATTACH_TIMEOUT)
+    except WaitTimeout:
+        if replica not in (primaries := database.primaries()):
+            raise
+        if len(primaries) > 1:
+            return {replica: f"it is still a second primary {ATTACH_TIMEOUT:g} s after its pod was ready"}
+    if len(database.members()) < members:
+        raise Inconclusive(f"{replica} was restarted, and no new pod is known as a member in its place")
+    return database.lagging(CATCH_UP_TIMEOUT)
 
 
 @_check(

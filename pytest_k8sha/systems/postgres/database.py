@@ -39,7 +39,7 @@ class Family:
     marks: str
     group: str
     container: str = ""
-    explain: Callable[[PodDatabase, Replication], Replication] | None = None
+    explain: Callable[[PostgresDatabase, Replication], Replication] | None = None
 
 
 POSTGRES_FAMILIES: ExtensionPoint[Family] = ExtensionPoint("DatabaseSystem.families", Family)

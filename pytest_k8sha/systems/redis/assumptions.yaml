@@ -5,7 +5,7 @@ groups: []
 page: databases.md
 read: the role, replication state and keys of each server, with `redis-cli` or `valkey-cli` in its pod
 levels: [manifests, state, behaviour]
-ran: "Redis 7, Valkey 9"
+ran: "Redis 7, Valkey 9, OpsTree's operator 0.26.0"
 assumed:
   title:
     is: proc-title-template
@@ -47,6 +47,14 @@ assumed:
     is: RedisRoleLabelKey
     at: https://github.com/OT-CONTAINER-KIT/redis-operator/blob/5dd04e17419a9a32bd0d220fc9dae5dffbf4f39a/internal/k8sutils/redis-cluster.go
     says: one Service of OpsTree's operator selects the primaries of all shards by this label; its other Services select a StatefulSet
+  operator_replication:
+    is: redis_setup_type
+    at: https://github.com/OT-CONTAINER-KIT/redis-operator/blob/v0.26.0/internal/controller/common/labels.go
+    says: the label of the pods of a RedisReplication, with the value `replication`
+  operator_primary:
+    is: connected_slaves
+    at: https://github.com/OT-CONTAINER-KIT/redis-operator/blob/v0.26.0/internal/k8sutils/redis.go
+    says: of two primaries, OpsTree's operator keeps the first that still counts a replica, whichever the Sentinels chose
   lint_image_data:
     is: /data
     at: https://github.com/redis/docker-library-redis/blob/e5650da99bb377b2ed4f9f1ef993ff24729b1c16/7.4/debian/Dockerfile
@@ -57,5 +65,6 @@ assumed:
     says: is 2 by default in a RedisSentinel
 not_judged:
 - whether the application really sends WAIT, and whether its client follows a failover
+- the status of the objects of OpsTree's operator; its RedisCluster and `spec.sentinel` of a RedisReplication have not run
 - Redis Enterprise, KeyDB, Dragonfly, and servers that listen only on a Unix socket
 - append-only files as backups, and an archive with the RDB files of several shards

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
-from pytest_k8sha.extension import Endpoint, Engine, K8shaError, Object, Server, SqlRefused, Status
-from pytest_k8sha.systems.redis import dumps
+from pytest_k8sha.extension import Endpoint, Engine, K8shaError, Object, Server, SqlRefused, Status, labels_of
+from pytest_k8sha.systems.redis import dumps, opstree
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
 
@@ -48,6 +48,8 @@ class RedisDatabase(RestorableDatabase):
     def replication(self) -> Replication:
         """A partition must outlast Sentinel's timeout, which only the Sentinels know."""
         replication = super().replication()
+        if any(opstree.LABEL in labels_of(pod).items() for pod in self.pods()):
+            replication = opstree.explain(replication)
         if self.shard or not replication.failover or (milliseconds := self._down_after()) is None:
             return replication
         setting = f"{replication.setting}, down-after-milliseconds {milliseconds}"

@@ -20,11 +20,11 @@ _WAIT_REMEDY = (
     "run two replicas, let the application send `WAIT 1 TIMEOUT` after each write that must survive, and declare that "
     "with `wait_for_replicas: 1` under `databases` in the restore plan; or accept a loss with `rpo` there"
 )
-_FENCING_REMEDY = (
+FENCING_REMEDY = (
     "with two replicas running, set min-replicas-to-write 1 and min-replicas-max-lag 3, so that an isolated primary "
     "stops accepting writes; that only limits the loss"
 )
-_PERSISTENCE_REMEDY = (
+PERSISTENCE_REMEDY = (
     "a primary that restarts empty also empties its replicas, so run `CONFIG SET appendonly yes` on each member, and "
     "then put that setting in the configuration; to move the data to claims, restart the replicas first, and fail over "
     "before you restart the primary"
@@ -110,9 +110,9 @@ class RedisSession(Client):
         settings = {name: self.setting(name) for name in [*names, *(["cluster-node-timeout"] if self.shard else [])]}
         described = [f"{name} {value}" for name, value in settings.items() if value is not None]
         described = [f"clients send WAIT {wait}" if wait else "clients do not send WAIT", *described]
-        remedies = [] if info.get("aof_enabled") == "1" else [_PERSISTENCE_REMEDY]
+        remedies = [] if info.get("aof_enabled") == "1" else [PERSISTENCE_REMEDY]
         if not self.shard and settings["min-replicas-to-write"] in {"0", None}:
-            remedies.append(_FENCING_REMEDY)
+            remedies.append(FENCING_REMEDY)
         remedies.append(_MORE_REPLICAS_REMEDY if wait else _WAIT_REMEDY)
         node_timeout = settings.get("cluster-node-timeout")
         fails_over = self.shard or self.optional(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[1:] not in ([], ["0"])

@@ -1,9 +1,11 @@
 system: Zalando's Postgres Operator
 source: https://github.com/zalando/postgres-operator
 versions: [v1.10.0, v2.0.1]
-groups: []
+groups: [acid.zalan.do]
 page: databases.md
-read: pods by their labels, and the servers by `psql` in them
+read: pods by their labels, the servers by `psql` in them, and the postgresql object
+levels: [state, behaviour]
+ran: "2.0.1"
 assumed:
   application:
     is: application=spilo
@@ -24,5 +26,10 @@ assumed:
     is: [ttl, loop_wait, retry_timeout]
     at: https://github.com/patroni/patroni/blob/de6b22c800a4e5edb351482f0bf64415271003f6/patroni/config.py
     says: Patroni lowers the last two until `loop_wait` plus twice `retry_timeout` fits into `ttl`
+  reverted:
+    is: synchronous_mode
+    at: pkg/cluster/sync.go
+    says: the operator sets it to the value in `spec.patroni`, also after `patronictl edit-config`
 not_judged:
-- the object postgresql, and operators with labels of their own
+- the status of the object postgresql, and operators with labels of their own
+- backups with WAL-G, clones and standby clusters

@@ -2,9 +2,8 @@
 
 from dataclasses import replace
 
-from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.extension import K8shaError, Replication, labels_of
-from pytest_k8sha.systems.postgres.database import Family
+from pytest_k8sha.systems.postgres.database import Family, PostgresDatabase
 
 _OUTAGE = (
     "in the postgresql object, set spec.numberOfInstances to at least 3, and lower spec.patroni.ttl and "
@@ -16,7 +15,7 @@ _LOSS = (
 )
 
 
-def explain(database: PodDatabase, replication: Replication) -> Replication:
+def explain(database: PostgresDatabase, replication: Replication) -> Replication:
     """Spilo also runs without the operator, and then has no such object."""
     try:
         name = labels_of(database.pods()[0])["cluster-name"]

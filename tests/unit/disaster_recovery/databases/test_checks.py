@@ -87,6 +87,16 @@ def test_a_restarted_replica_that_is_no_member_any_more_does_not_pass(world, mon
     assert restart(world, monkeypatch, rename) == (Verdict.INCONCLUSIVE, ["orders-1"])
 
 
+@pytest.mark.parametrize(("attached_after", "verdict"), [(2, Verdict.PASSED), (1000, Verdict.FAILED)])
+def test_a_replica_that_restarts_as_a_primary_must_be_attached_again(attached_after, verdict, world, monkeypatch):
+    """OpsTree's operator does so every 30 s. Replication that was started by hand never resumes."""
+    answers, primaries = [], pod_database.PodDatabase.primaries
+    monkeypatch.setattr(pod_database.PodDatabase, "primaries", lambda db: answers.pop() if answers else primaries(db))
+    monkeypatch.setattr(database_replicas, "ATTACH_TIMEOUT", 30 if verdict is Verdict.PASSED else 0.1)
+    two_primaries = [["orders-0", "orders-1"]] * attached_after
+    assert restart(world, monkeypatch, lambda: answers.extend(two_primaries)) == (verdict, ["orders-1"])
+
+
 def test_a_database_without_members_is_not_one_of_primaries_only(world):
     judge = Judge()
     empty = pod_database.PodDatabase(world.cluster, world.engine, "shop", "misspelt", {})
