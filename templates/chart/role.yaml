@@ -113,7 +113,7 @@ rules:
   resources: [projects]
   verbs: [get, list, watch]
 - apiGroups: [metallb.io]
-  resources: [bgpadvertisements, ipaddresspools, l2advertisements]
+  resources: [bgpadvertisements, configurationstates, ipaddresspools, l2advertisements, servicebgpstatuses, servicel2statuses]
   verbs: [get, list, watch]
 - apiGroups: [metrics.k8s.io]
   resources: [nodes, pods]
