@@ -191,16 +191,17 @@ def test_a_workspace_whose_creator_may_not_bind_its_apis_is_not_ready(host: Host
     carol.resource(*WORKSPACES).create(workspace)
     eventually(lambda: host.cluster.resource(*WORKSPACES).get("stuck")["status"].get("initializers"), timeout=60)
     (finding,) = (finding for finding in host.judge("TEN-KCP-001").findings if finding.verdict == "failed")
-    assert (finding.name, finding.code, "system:apibindings" in finding.seen) == ("Workspace stuck", "not-ready", True)
+    assert (finding.subject, finding.code) == ("Workspace stuck", "not-ready")
+    assert "system:apibindings" in finding.seen
 
 
 @pytest.mark.parametrize(
-    ("name", "path", "code"),
-    [("root", "root", "reserved-name"), ("system", "root", "reserved-name"), ("a", "root/org", "invalid-path")],
+    ("name", "path", "codes"), [("root", "root", set()), ("system", "root", set()), ("a", "root/org", {"invalid-path"})]
 )
-def test_kcp_rejects_what_the_linter_rejects(root: Host, name: str, path: str, code: str) -> None:
+def test_the_linter_agrees_with_admission(root: Host, name: str, path: str, codes: set[str]) -> None:
     workspace = {"apiVersion": WORKSPACES[0], "kind": WORKSPACES[1], "metadata": {"name": name}}
     workspace["spec"] = {"type": {"name": "universal", "path": path}}
-    with pytest.raises(ApiError) as refusal:
-        root.cluster.resource(*WORKSPACES).create(workspace, dry_run=True)
-    assert (linted([workspace]), refusal.value.status in {403, 422}) == ({code}, True)
+    is_accepted = False
+    with ApiError.suppress(403, 422):
+        is_accepted = bool(root.cluster.resource(*WORKSPACES).create(workspace, dry_run=True))
+    assert (linted([workspace]), is_accepted) == (codes, not codes)

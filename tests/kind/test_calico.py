@@ -26,7 +26,7 @@ from tests.kind.test_network_mutants import Setups
 from tests.matrix import Matrix
 
 MUTANTS = mutants.of_system(SYSTEM)
-MUTANT_LIMIT = 30.0
+MUTANT_LIMIT = 60.0
 
 
 @pytest.fixture

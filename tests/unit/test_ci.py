@@ -70,7 +70,8 @@ def test_each_check_is_proved_by_a_lane() -> None:
     assert every - {check for lane in known for check in lane.checks} == set()
     proved = {check for lane in known if lane.group == "proofs" for check in lane.checks}
     assert {check for lane in known if lane.group in {"mutants", "integration"} for check in lane.checks} - proved == {
-        f"RST-VEL-00{number}" for number in range(1, 8)
+        *(f"RST-VEL-00{number}" for number in range(1, 8)),
+        "TEN-GST-001",  # its mutant on a local cluster needs kcp
     }
 
 

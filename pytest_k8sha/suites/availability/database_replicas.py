@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
@@ -71,7 +71,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         try:
             Experiment(cluster, spec, PodsEngine(cluster), within=lock).run()
         except NotRecovered:
-            lagging = {replica: f"its pod was not ready within {REJOIN_TIMEOUT:g} s"}
+            lagging: Mapping[str, str] = {replica: f"its pod was not ready within {REJOIN_TIMEOUT:g} s"}
         else:
             lagging = _lagging_after_restart(database, replica, len(members))
     except K8shaError as error:
@@ -82,7 +82,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
     judge.that(not lagging, database, seen=observation, code="replication-not-restarted", namespace=database.namespace)
 
 
-def _lagging_after_restart(database: Database, replica: str, members: int) -> dict[str, str]:
+def _lagging_after_restart(database: Database, replica: str, members: int) -> Mapping[str, str]:
     try:
         await_primary(database, ATTACH_TIMEOUT)
     except WaitTimeout:

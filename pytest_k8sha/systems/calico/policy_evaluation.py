@@ -9,9 +9,8 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import NotEvaluated, RequestError, labels_of, name_of, value_at
+from pytest_k8sha.extension import NotEvaluated, RequestError, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.rules.tenancy.network.conditions import (
-    LAST,
     Atom,
     Comparison,
     Condition,
@@ -237,7 +236,7 @@ def _validate(rule: Object) -> None:
     """Raises ValueError for a rule that the CRD accepts, and for which the agent ignores the whole policy."""
     protocol = str(rule.get("protocol", "")).upper()
     for field, value in invalid_values(rule):
-        raise ValueError(f"{field} cannot be {value}")
+        raise ValueError(f"{field} cannot be {redact_text(value, 'value')}")
     if (rule.get("icmp") or rule.get("notICMP")) and protocol not in ICMP:
         raise ValueError("a rule with icmp needs the protocol ICMP or ICMPv6")
     for entity in (rule.get("source") or {}, rule.get("destination") or {}):
@@ -265,7 +264,7 @@ def _ports_of(rule: Object) -> list[tuple[str, object]]:
 
 def _can_decode(port: object) -> bool:
     if numbers := re.fullmatch(r"([0-9]+)(?::([0-9]+))?", str(port)):
-        return int(numbers[1]) <= int(numbers[2] or numbers[1]) <= LAST
+        return int(numbers[1]) <= int(numbers[2] or numbers[1]) < 2**16
     return bool(re.fullmatch(r"[A-Za-z0-9_.-]{1,128}", str(port)))
 
 

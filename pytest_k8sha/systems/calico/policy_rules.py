@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from ipaddress import ip_network
 
-from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, redact_text, value_at
 from pytest_k8sha.rules.lint.cluster_wide_policies import CUTS_OFF_SYSTEM, denies_system, has_system_policy
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.calico.network_addons import GROUPS
@@ -89,7 +89,7 @@ def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
             remedy = (
                 "write a port from 1 to 65535, a range such as '80:90', or a name" if field.endswith("s") else remedy
             )
-            yield invalid(f"invalid-value:{field}", at, f"{field} cannot be {value}", remedy)
+            yield invalid(f"invalid-value:{field}", at, f"{field} cannot be {redact_text(value, 'value')}", remedy)
     for name in ("source", "destination"):
         end, location = rule.get(name) or {}, at / name
         yield from unknown_fields(end, ENTITY_FIELDS, location, INVALID_POLICY)

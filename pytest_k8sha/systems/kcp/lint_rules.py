@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
+from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, UNUSABLE, at
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
@@ -28,9 +28,6 @@ def _path(obj: Object, field: str) -> Iterator[Finding]:
 @lint_rule(UNUSABLE, kinds=[WORKSPACE])
 def _workspace(workspace: Object, _: Scope) -> Iterator[Finding]:
     yield from _path(workspace, "spec.type.path")
-    if name_of(workspace) in {"root", "system"}:
-        message = f"kcp reserves the name {name_of(workspace)}"
-        yield UNUSABLE.failed("reserved-name", at(workspace, "metadata.name"), message, "choose another name")
 
 
 @lint_rule(NOT_CONFINED, UNUSABLE, kinds=[API_BINDING])

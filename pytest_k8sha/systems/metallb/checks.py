@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Cause, FieldPath, Scope, check, labels_of, name_of, value_at
+from pytest_k8sha.extension import Cause, FieldPath, Scope, check, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.network_rules import POOL
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
@@ -56,8 +56,13 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
         advertised |= {name_of(pool)} if advertisements(scope) and not mistakes else set()
     for state in scope.objects(GROUP, "ConfigurationState"):
         if value_at(state, "status.result") == "Invalid" and len(advertised) == len(pools):
-            message = f"MetalLB rejects its configuration: {value_at(state, 'status.errorSummary')}"
-            judge.bad(state, seen=message, remedy="correct the object that it names", code="invalid-configuration")
+            message = f"MetalLB rejects its configuration: {redact_text(value_at(state, 'status.errorSummary'))}"
+            judge.bad(
+                state,
+                seen=message,
+                remedy="correct the object that status.errorSummary names",
+                code="invalid-configuration",
+            )
     reports_status = not cluster.capabilities.missing([f"kind:servicebgpstatuses.{GROUP}"])
     for service in (s for s in scope.objects("", "Service") if s["spec"].get("type") == "LoadBalancer"):
         if not value_at(service, "status.loadBalancer.ingress"):
