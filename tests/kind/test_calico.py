@@ -96,3 +96,9 @@ def setups(cluster: Cluster, engine: Engine, images: Images, tmp_path: Path, mat
 def test_a_policy_of_calico_that_overrides_network_policies(setups: Setups) -> None:
     name = "network-trials/calico-pass-skips-network-policies"
     detection.assert_detected(MUTANTS[name], setups.judges(name))
+
+
+def test_isolated_tenants_pass_every_network_trial(setups: Setups) -> None:
+    judges = setups.judges("network-trials/good")
+    problems = {check: judge.conclude() for check, judge in judges.items() if judge.conclude()[0] != "passed"}
+    assert (problems, len(judges)) == ({}, 14)

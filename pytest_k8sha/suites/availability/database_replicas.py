@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
@@ -71,7 +71,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         try:
             Experiment(cluster, spec, PodsEngine(cluster), within=lock).run()
         except NotRecovered:
-            lagging: Mapping[str, str] = {replica: f"its pod was not ready within {REJOIN_TIMEOUT:g} s"}
+            lagging = {replica: f"its pod was not ready within {REJOIN_TIMEOUT:g} s"}
         else:
             lagging = _lagging_after_restart(database, replica, len(members))
     except K8shaError as error:
@@ -82,7 +82,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
     judge.that(not lagging, database, seen=observation, code="replication-not-restarted", namespace=database.namespace)
 
 
-def _lagging_after_restart(database: Database, replica: str, members: int) -> Mapping[str, str]:
+def _lagging_after_restart(database: Database, replica: str, members: int) -> dict[str, str]:
     try:
         await_primary(database, ATTACH_TIMEOUT)
     except WaitTimeout:
@@ -92,7 +92,7 @@ def _lagging_after_restart(database: Database, replica: str, members: int) -> Ma
             return {replica: f"it is still a second primary {ATTACH_TIMEOUT:g} s after its pod was ready"}
     if len(database.members()) < members:
         raise Inconclusive(f"{replica} was restarted, and no new pod is known as a member in its place")
-    return database.lagging(CATCH_UP_TIMEOUT)
+    return dict(database.lagging(CATCH_UP_TIMEOUT))
 
 
 @_check(
