@@ -127,7 +127,7 @@ class ConcurrentWrites:
                 # One thread: a connection is not thread-safe, and a hung member blocks only its own writer.
                 measurement.add_ledger(ledger, connection, rate=RATE, threads=1)
             if database:
-                pod = client_pod(database, self.leader)
+                pod = client_pod(database, self.leader) if endpoints else ""
                 for endpoint, table in zip(endpoints, tables[len(names) :], strict=True):
                     self._add_client(measurement, database, endpoint, pod, table)
                 self.reader = measurement.enter_context(PrimaryReader(database, self.leader, self._written_tables))

@@ -18,6 +18,8 @@ from pytest_k8sha.systems.calico.policy_evaluation import (
 
 KINDS = ("NetworkPolicy", "GlobalNetworkPolicy")
 ACTIONS = ("Allow", "Deny", "Log", "Pass")
+_PORT_REMEDY = "write a port from 1 to 65535, a range such as '80:90', or a name"
+_PROTOCOL_REMEDY = f"use one of {', '.join(PROTOCOL_NAMES)}, or the number of a protocol"
 PORT_PROTOCOLS = {"TCP", "UDP", "SCTP", "6", "17", "132"}
 SPEC_FIELDS = {"ingress", "egress", "order", "performanceHints", "selector", "serviceAccountSelector", "tier", "types"}
 GLOBAL_FIELDS = {*SPEC_FIELDS, "applyOnForward", "doNotTrack", "namespaceSelector", "preDNAT"}
@@ -85,10 +87,7 @@ def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
         yield invalid("icmp-without-protocol", at / "icmp", "icmp needs its protocol", "set protocol to ICMP or ICMPv6")
     for field, value in invalid_values(rule):
         if "$" not in str(value):
-            remedy = f"use one of {', '.join(PROTOCOL_NAMES)}, or the number of a protocol"
-            remedy = (
-                "write a port from 1 to 65535, a range such as '80:90', or a name" if field.endswith("s") else remedy
-            )
+            remedy = _PORT_REMEDY if field in {"ports", "notPorts"} else _PROTOCOL_REMEDY
             yield invalid(f"invalid-value:{field}", at, f"{field} cannot be {redact_text(value, 'value')}", remedy)
     for name in ("source", "destination"):
         end, location = rule.get(name) or {}, at / name

@@ -46,14 +46,15 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
     daemon_sets = scope.objects("apps", "DaemonSet")
     containers = [container for obj in daemon_sets for container in obj["spec"]["template"]["spec"]["containers"]]
     has_speakers = any(re.search("metallb[/-]speaker", container.get("image", "")) for container in containers)
-    advertised = set()
+    has_advertisements, advertised = bool(advertisements(scope)), set[str]()
     for pool in pools:
         mistakes = list(pool_mistakes(pool, scope))
-        if has_speakers and not advertisements(scope):
+        if has_speakers and not has_advertisements:
             message, remedy = "there is no advertisement, so its addresses are not announced", judge.remedy
             mistakes.append(POOL.failed("not-advertised", FieldPath(pool), message, remedy))
         judge_mistakes(judge, pool, mistakes)
-        advertised |= {name_of(pool)} if advertisements(scope) and not mistakes else set()
+        if has_advertisements and not mistakes:
+            advertised.add(name_of(pool))
     for state in scope.objects(GROUP, "ConfigurationState"):
         if value_at(state, "status.result") == "Invalid" and len(advertised) == len(pools):
             message = f"MetalLB rejects its configuration: {redact_text(value_at(state, 'status.errorSummary'))}"
