@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, FieldPath, Scope, check, labels_of, name_of, redact_text, value_at
@@ -46,17 +47,17 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
     daemon_sets = scope.objects("apps", "DaemonSet")
     containers = [container for obj in daemon_sets for container in obj["spec"]["template"]["spec"]["containers"]]
     has_speakers = any(re.search("metallb[/-]speaker", container.get("image", "")) for container in containers)
-    has_advertisements, advertised = bool(advertisements(scope)), set[str]()
+    has_advertisements, valid = bool(advertisements(scope)), set[str]()
     for pool in pools:
         mistakes = list(pool_mistakes(pool, scope))
         if has_speakers and not has_advertisements:
             message, remedy = "there is no advertisement, so its addresses are not announced", judge.remedy
             mistakes.append(POOL.failed("not-advertised", FieldPath(pool), message, remedy))
         judge_mistakes(judge, pool, mistakes)
-        if has_advertisements and not mistakes:
-            advertised.add(name_of(pool))
+        if not mistakes:
+            valid.add(name_of(pool))
     for state in scope.objects(GROUP, "ConfigurationState"):
-        if value_at(state, "status.result") == "Invalid" and len(advertised) == len(pools):
+        if value_at(state, "status.result") == "Invalid" and len(valid) == len(pools):
             message = f"MetalLB rejects its configuration: {redact_text(value_at(state, 'status.errorSummary'))}"
             judge.bad(
                 state,
@@ -65,23 +66,24 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
                 code="invalid-configuration",
             )
     reports_status = not cluster.capabilities.missing([f"kind:servicebgpstatuses.{GROUP}"])
+    speakers = defaultdict[tuple[str, str], set[str]](set)
+    for obj in (*scope.objects(GROUP, "ServiceL2Status"), *scope.objects(GROUP, "ServiceBGPStatus")):
+        status = obj.get("status") or {}
+        speakers[status.get("serviceNamespace", ""), status.get("serviceName", "")].add(status.get("node", ""))
     for service in (s for s in scope.objects("", "Service") if s["spec"].get("type") == "LoadBalancer"):
         if not value_at(service, "status.loadBalancer.ingress"):
             judge_mistakes(judge, service, service_mistakes(service, scope))
-        elif annotation_of(service, "ip-allocated-from-pool") not in advertised:
-            continue  # another controller serves it, or its pool has failed
+        elif not has_advertisements or annotation_of(service, "ip-allocated-from-pool") not in valid:
+            continue  # another controller announces it, or its pool has failed
         elif reports_status:
-            _judge_announcement(judge, service, scope)
+            _judge_announcement(judge, service, scope, speakers[service["metadata"]["namespace"], name_of(service)])
         else:
             judge.skip(service, "before version 0.15, MetalLB does not report all announcements")
 
 
-def _judge_announcement(judge: Judge, service: Object, scope: Scope) -> None:
+def _judge_announcement(judge: Judge, service: Object, scope: Scope, nodes: set[str]) -> None:
     key = service["metadata"]["namespace"], name_of(service)
-    statuses = (
-        obj.get("status") or {} for kind in ("L2", "BGP") for obj in scope.objects(GROUP, f"Service{kind}Status")
-    )
-    if nodes := {s.get("node", "") for s in statuses if (s.get("serviceNamespace"), s.get("serviceName")) == key}:
+    if nodes:
         judge.ok(service, f"nodes that announce its address: {len(nodes)}")
     elif any(
         value_at(endpoint, "conditions.ready") is not False

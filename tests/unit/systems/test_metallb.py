@@ -39,7 +39,9 @@ def test_announcements_are_skipped_if_the_version_does_not_report_them():
     assert cluster.not_passed(check_pools) == [SKIPPED]
 
 
+@pytest.mark.parametrize("advertised", [True, False])
 @pytest.mark.parametrize(("result", "verdicts"), [("Valid", []), ("Invalid", [FAILED])])
-def test_a_rejected_configuration_fails(result, verdicts):
+def test_a_rejected_configuration_fails(result, verdicts, advertised):
     add(cluster := GoodCluster("metallb"), "ConfigurationState", {"status": {"result": result}})
+    cluster.objects = [obj for obj in cluster.objects if advertised or not obj["kind"].endswith("Advertisement")]
     assert cluster.not_passed(check_pools) == verdicts
