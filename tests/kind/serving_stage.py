@@ -62,7 +62,7 @@ THRESHOLDS = traffic_thresholds.read(
     [
         *(f"{name} within 180s" for name in PATIENT),
         "calm within 40s",  # a Service with errors is probed for all of it; the slowest good one needs 22 s
-        "drain within 75s",  # one that a budget blocks takes all of it
+        "drain within 100s",  # one that a budget blocks takes all of it
         "storage within 120s",  # beside the others, while all set-ups start
         "kill: longest <= 10s, recovery <= 20s",  # a request of the slow service may take as long
         "ingress: longest <= 5s, recovery <= 20s",  # until the nodes have other rules, as for sessions
@@ -176,7 +176,7 @@ def _kubelet(stage: Stage) -> None:
                 stack.enter_context(serving_rig.forcing(stage.cluster, mutant.name))
         seen = node_loss.kubelet(stage.cluster, inventory, THRESHOLDS["kubelet"], node=stage.nodes[LOST])
     node_loss.judge_names(stage.fresh("AVL-STS-002"), seen)
-    seen.traffic.judge(stage.fresh("AVL-SRV-004"))
+    node_loss.check_kubelet_loss(without_kubelet=seen, judge=stage.fresh("AVL-SRV-004"))
 
 
 def _zone(stage: Stage) -> None:

@@ -38,11 +38,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"}
 
 HOLD_BEFORE_TAINT = 5.0
 """Seconds for which an evicted StatefulSet pod is observed before its node gets the out-of-service taint."""
+
+PROPAGATION_TIMEOUT = 30.0
+"""Seconds for kube-proxy or a load balancer to learn that a Service has no ready endpoint."""
 
 RECREATE_TIMEOUT = 60.0
 """Seconds from the out-of-service taint until a pod with the same name exists again. The pod garbage collector runs
@@ -100,6 +104,8 @@ class NodeLossResult:
     declared: float | None = None
     ended: float = 0.0
     claims_after: dict[str, str] = field(default_factory=dict)
+    stale: list[ServiceFrontend] = field(default_factory=list)
+    """The Services that answered every request, although they had no ready endpoint."""
 
     def moment(self, so: Callable[[ClusterState], bool], since: float | None = None) -> ObservedTransition:
         return self.recorder.moment(so, since=self.began if since is None else since)
@@ -130,6 +136,8 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
 )
 def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
     without_kubelet.traffic.judge(judge)
+    for frontend in without_kubelet.stale:
+        judge.unsure(frontend, "it had no ready endpoint, but its proxy or load balancer still used the old endpoints")
 
 
 def kubelet(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *, node: str = "") -> NodeLossResult:
@@ -157,6 +165,9 @@ def kubelet(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *
                     what="the pods of the lost node are replaced",
                 )
                 running.hold(HOLD_BEFORE_TAINT)
+                goal = "requests fail for each Service without a ready endpoint"
+                loss.recorder.until(lambda _: not _stale_frontends(loss), timeout=PROPAGATION_TIMEOUT, what=goal)
+                loss.stale = _stale_frontends(loss)
             traffic.stop()
             if stateful := [s for s in loss.shares if s.stateful]:
                 stack.callback(cluster.faults.resume_heartbeat, node)  # restoring the kubelet needs it too
@@ -170,6 +181,16 @@ def kubelet(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *
                     loss.claims_after = {k: v for s in stateful for k, v in _claims(cluster, s).items()}
         loss.ended = clock.now()
     return loss
+
+
+def _stale_frontends(loss: NodeLossResult) -> list[ServiceFrontend]:
+    states = list(loss.recorder.within(loss.began))
+    return [
+        frontend
+        for frontend, probe in loss.traffic.probes
+        if any(state.serving.get((frontend.namespace, frontend.name)) == frozenset() for state in states)
+        and all(sample.ok for sample in probe.samples() if sample.done >= loss.began)
+    ]
 
 
 def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResult) -> None:

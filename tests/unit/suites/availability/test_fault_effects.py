@@ -58,7 +58,7 @@ class Probed:
     def __exit__(self, *_: object) -> None: ...
 
     def samples(self) -> list[Any]:
-        return [SimpleNamespace(ok=True, instance=self.said)]
+        return [SimpleNamespace(ok=True, instance=self.said, done=1.0)]
 
     def await_baseline(self) -> None: ...
 
@@ -292,7 +292,7 @@ def of_drain(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
 
 
 def of_kubelet(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
-    node_loss.kubelet(cluster, found, threshold).traffic.judge(judge)
+    node_loss.check_kubelet_loss(without_kubelet=node_loss.kubelet(cluster, found, threshold), judge=judge)
 
 
 @pytest.mark.parametrize("trial", [of_drain, of_kubelet, zones.lose])
@@ -320,6 +320,23 @@ def test_a_service_that_lost_no_pod_is_not_judged(trial: Any, monkeypatch: pytes
         verdicts |= {f.subject: f.verdict for f in judge.findings if f.subject.startswith("Service")}
     assert verdicts == {"Service shop/web": Verdict.PASSED, "Service shop/api": Verdict.NOT_EVALUATED}
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
+
+
+@pytest.mark.parametrize(("endpoints", "verdict"), [({"web-2"}, Verdict.PASSED), (set(), Verdict.INCONCLUSIVE)])
+def test_answers_of_a_service_without_ready_endpoints_do_not_pass(endpoints, verdict, monkeypatch):
+    """A load balancer that still uses the old endpoints hides the outage that follows."""
+    recorder = RecordedStates(None)
+    recorder.last.serving["shop", "web"] = frozenset(endpoints)
+    monkeypatch.setattr(node_loss, "_claims", lambda *_: {})
+    monkeypatch.setattr(node_loss, "Traffic", Standing)
+    monkeypatch.setattr(node_loss, "StateRecorder", lambda _: recorder)
+    monkeypatch.setattr(faults, "Experiment", Fault)
+    web = workload(selector={"matchLabels": {"app": "web"}})
+    objects = inventory(web, nodes=nodes(3), pods=pods(web, "node-1"), services=[service(clusterIP="10.96.0.7")])
+    objects.pods[0]["metadata"]["uid"] = "web-1"
+    loss = node_loss.kubelet(Cluster.__new__(Cluster), objects, THRESHOLD, node="node-1")
+    node_loss.check_kubelet_loss(without_kubelet=loss, judge=(judge := Judge()))
+    assert judge.conclude()[0] is verdict
 
 
 @pytest.mark.parametrize(("said", "taken"), [("web-2", "web-2"), ("10.0.0.9", "web-1")])
