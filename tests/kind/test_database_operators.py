@@ -1,7 +1,7 @@
 """The database checks with OpsTree's Redis operator and Zalando's Postgres operator.
 
-Each database starts with its operator's defaults, and loses writes in a partition. It then gets what the remedies say,
-and passes other trials. The tests need ``redis-operator`` and ``postgres-operator`` on PATH; see
+Each database starts with its operator's defaults, and fails. It then gets what the remedies say, and passes. Both get
+their faults at the same time. The tests need ``redis-operator`` and ``postgres-operator`` on PATH; see
 `tests.kind.database_operators`.
 """
 
@@ -28,7 +28,7 @@ from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems import redis, zalando_postgres
 from pytest_k8sha.systems.redis.database import RedisDatabase
 from tests.kind import database_operators, database_trials, dump_trials, serving_rig, stateful_rig
-from tests.kind.database_trials import Trials
+from tests.kind.database_trials import CHECKS, Trials
 from tests.matrix import Matrix
 
 WITHIN = "90s"
@@ -36,13 +36,13 @@ WITHIN = "90s"
 
 @dataclass(frozen=True)
 class Operator:
-    """``entry`` is what the remedies add to the plan. ``checks`` are the numbers of those that then run."""
+    """``entry`` is what the remedies add to the plan. ``endpoints`` are those of the database after the remedies."""
 
     system: System
     install: Callable[[Cluster], dict[str, str]]
     mutant: Mutant
     entry: dict[str, object]
-    checks: list[int]
+    endpoints: list[str]
 
     @property
     def namespace(self) -> str:
@@ -51,8 +51,7 @@ class Operator:
     @property
     def remedied(self) -> Mutant:
         setup = database_trials.good(self.namespace, self.mutant.base)
-        plan = {"databases": [{**self.entry, "clients_reconnect": True}]}
-        return setup.model_copy(update={"plan": plan, "checks": [f"AVL-DBS-{number:03}" for number in self.checks]})
+        return setup.model_copy(update={"plan": {"databases": [{**self.entry, "clients_reconnect": True}]}})
 
 
 OPSTREE = Operator(
@@ -60,14 +59,14 @@ OPSTREE = Operator(
     database_operators.install_opstree,
     mutants.of_system(redis.SYSTEM)["opstree/opstree-defaults"],
     {"engine": "Redis", "name": "carts", "selector": {"app": "carts"}, "wait_for_replicas": 1},
-    [1, 6, 7, 8],
+    ["Sentinel", "Service carts-master:6379"],
 )
 ZALANDO = Operator(
     zalando_postgres.SYSTEM,
     database_operators.install_zalando,
     mutants.of_system(zalando_postgres.SYSTEM)["trials/zalando-defaults"],
     {"engine": "PostgreSQL", "name": "orders", "selector": {"application": "spilo", "cluster-name": "orders"}},
-    [1, 6, 7, 5, 2, 3, 8],
+    ["Service orders:5432", "Service orders-pooler:5432"],
 )
 OPERATORS = [OPSTREE, ZALANDO]
 
@@ -201,8 +200,13 @@ class TestRemedies:
         assert "all 100 rows are equal" in serving_rig.format_findings(judge.findings)
         assert dump_trials.codes(jobs.restore(cut)) == {"dump-truncated"}
 
-    @pytest.mark.parametrize(("check", "name"), database_trials.pairs([operator.remedied for operator in OPERATORS]))
-    def test_verdict(self, check: str, name: str, trials: Trials, matrix: Matrix) -> None:
-        result, text = trials.verdict(check, name)
+    @each_operator
+    @pytest.mark.parametrize("check", CHECKS)
+    def test_verdict(self, check: str, operator: Operator, trials: Trials, matrix: Matrix) -> None:
+        result, text = trials.verdict(check, operator.namespace)
         matrix.put(check, "trials/good", result)
         assert result == "passed", text
+
+    @each_operator
+    def test_the_outage_is_measured_through_each_endpoint(self, operator: Operator, trials: Trials) -> None:
+        assert trials.outages("AVL-DBS-002", operator.namespace) == operator.endpoints

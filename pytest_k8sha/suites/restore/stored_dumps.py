@@ -154,7 +154,7 @@ class _Trial:
             only = f"the dump holds one database, which was compared with {pod.plan.database}"
             self.judge.skip(_subject(self.plan, ": other databases"), only)
         if harmless:
-            self.judge.skip(_subject(self.plan, ": errors"), f"{harmless} errors that lose no data were ignored")
+            self.judge.skip(_subject(self.plan, ": errors"), f"ignored errors that lose no data: {harmless}")
         cutoff = (self.began or self.written - plan.takes) - MARGIN
         report_tables(self.judge, plan, source, restored, cutoff)
 

@@ -9,7 +9,8 @@ SYNCHRONOUS = (
 )
 _PROXY = (
     "in PgBouncer, connect to the Service for writes, and set server_login_retry = 1, server_connect_timeout = 3 and "
-    f"server_lifetime = 10, so that it leaves a primary that was demoted; otherwise {FailoverRemedies.proxy}"
+    "server_lifetime = 10, so that it leaves a primary that was demoted (under Zalando's operator: in the template of "
+    f"your own spec.connectionPooler.dockerImage); otherwise {FailoverRemedies.proxy}"
 )
 
 FAILOVER_REMEDIES = [FailoverRemedies("PostgreSQL", outage=STANDBY, data_loss=SYNCHRONOUS, proxy=_PROXY)]
