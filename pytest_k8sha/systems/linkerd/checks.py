@@ -12,7 +12,7 @@ from pytest_k8sha.suites.availability.storage import report_problems
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.linkerd import links, policy_rules, traffic_rules
-from pytest_k8sha.systems.linkerd.policy_evaluation import has_proxy
+from pytest_k8sha.systems.linkerd.policy_evaluation import CONTROLLER, has_proxy, refusals
 from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TARGETS
 
 if TYPE_CHECKING:
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
 
 MIRROR, SOURCE_CLUSTER = "mirror.linkerd.io/mirrored-service", "mirror.linkerd.io/cluster-name"
 REMOTE_DISCOVERY = "multicluster.linkerd.io/remote-discovery"
-CONTROLLER = "linkerd.io/policy-controller"
 
 
 def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
@@ -60,7 +59,10 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         problems = _problems(policy_rules.server_mistakes(server, pods))
         if unmeshed := [name_of(pod) for pod in selected if not has_proxy(pod)]:
             message = f"{len(unmeshed)} of its {len(selected)} pods, such as {unmeshed[0]}, have no proxy to enforce it"
-            remedy = "authorize their clients, then annotate the pod template with linkerd.io/inject: enabled"
+            remedy = (
+                "authorize their clients, then recreate the pods with the annotation linkerd.io/inject: enabled; if "
+                "they had it, the injector was unavailable, so set webhookFailurePolicy: Fail in Linkerd's chart"
+            )
             problems.append(Problem(message, "pod-without-proxy", remedy=remedy))
         if problems or selected:
             report_problems(judge, server, problems, f"its {len(selected)} pods have a proxy")
@@ -109,11 +111,8 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
                 remedy = "correct the name; for a mirrored Service, check its Link and its export label"
                 problems.append(Problem(f"the backend {namespace}/{name} does not exist", "no-backend", remedy=remedy))
         parents = [each for each in value_at(obj, "status.parents") or () if each["controllerName"] == CONTROLLER]
-        for parent in parents:
-            for condition in parent.get("conditions") or ():
-                if (condition["type"], condition["status"]) == ("Accepted", "False"):
-                    message = f"its parent {parent['parentRef']['name']} did not accept it: {condition['reason']}"
-                    problems.append(Problem(message, "not-accepted"))
+        for parent, reason in refusals(obj):
+            problems.append(Problem(f"its parent {parent['name']} did not accept it: {reason}", "not-accepted"))
         if problems or parents or obj["kind"] != "HTTPRoute":
             report_problems(judge, obj, problems, "its backends exist")
         else:

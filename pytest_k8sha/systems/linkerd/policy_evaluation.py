@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import yaml
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, redact_text
+from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     BySourceNamespace,
@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 
 GROUP = "policy.linkerd.io"
 DEFAULT_POLICY = "config.linkerd.io/default-inbound-policy"
+ACCESS_POLICIES = ("deny", "audit", *(f"{s}-{c}authenticated" for s in ("all", "cluster") for c in ("", "un")))
+CONTROLLER = "linkerd.io/policy-controller"
 PROXY_PORT = 4143
 OWN_PORTS = {4190, 4191}
 SKIPPED_BY_DEFAULT = ("4567", "4568")
@@ -63,10 +65,20 @@ class Proxy:
     identity_ports: str = ""
     skipped_subnets: str = ""
     skips_ipv6: bool = False
+    initial_policy: str = "deny"
+    """Applies to a port that the pod does not declare, until the proxy has looked that port up."""
 
 
 def has_proxy(pod: Object) -> bool:
     return any(container["name"] == "linkerd-proxy" for container in containers(pod))
+
+
+def refusals(route: Object) -> Iterator[tuple[Object, str]]:
+    """Yields each parent for which Linkerd did not accept a route, with the reason."""
+    for parent in (each for each in value_at(route, "status.parents") or () if each["controllerName"] == CONTROLLER):
+        for condition in parent.get("conditions") or ():
+            if (condition["type"], condition["status"]) == ("Accepted", "False"):
+                yield parent["parentRef"], condition["reason"]
 
 
 def read(view: ClusterView) -> Linkerd | None:
@@ -128,16 +140,20 @@ class Linkerd(Mesh):
         used = {number for protocol, number in declared_ports(pod) if protocol == TCP} - OWN_PORTS
         unused = {port for port in (*ignored[:2], *SKIPPED_BY_DEFAULT) if port.isdecimal() and int(port) not in used}
         skipped = [port for port in ignored if port not in unused]
-        proxy = self._configured(pod, environment.get("LINKERD2_PROXY_INBOUND_DEFAULT_POLICY", ""), skipped)
-        subnets = options.get("--subnets-to-ignore", proxy.skipped_subnets)
-        return replace(proxy, skipped_subnets=subnets, skips_ipv6="--ipv6=false" in arguments)
+        injected_policy = environment.get("LINKERD2_PROXY_INBOUND_DEFAULT_POLICY", "")
+        proxy = self._configured(pod, injected_policy)
+        if arguments:  # an annotation that is added later does not change what the init container has redirected
+            subnets = options.get("--subnets-to-ignore", "")
+            proxy = replace(proxy, skipped_ports=",".join(skipped), skipped_subnets=subnets)
+        initial_policy = injected_policy or proxy.default_policy
+        return replace(proxy, skips_ipv6="--ipv6=false" in arguments, initial_policy=initial_policy)
 
-    def _configured(self, obj: Object, injected_policy: str = "", skipped: Sequence[str] = ()) -> Proxy:
+    def _configured(self, obj: Object, injected_policy: str = "") -> Proxy:
         annotations = annotations_of(obj)
-        policy = annotations.get(DEFAULT_POLICY) or self._settings.default_policy or injected_policy
+        policy = annotations[DEFAULT_POLICY] if annotations.get(DEFAULT_POLICY) in ACCESS_POLICIES else ""
         return Proxy(
-            policy or "all-unauthenticated",
-            ",".join([*skipped, annotations.get("config.linkerd.io/skip-inbound-ports", "")]),
+            policy or self._settings.default_policy or injected_policy or "all-unauthenticated",
+            annotations.get("config.linkerd.io/skip-inbound-ports", ""),
             annotations.get("config.linkerd.io/proxy-require-identity-inbound-ports", ""),
             annotations.get("config.linkerd.io/skip-subnets", ""),
         )
@@ -156,9 +172,15 @@ class Linkerd(Mesh):
             names = ", ".join(server.steps[-1].why for server in servers[:3])
             doubt = Unknown(f"{names} for a new pod, which may get no proxy")
             return InboundProxy((Step(doubt, "allow"),), exists=False) if servers else None
+        # A client's proxy connects to the port of this proxy, so a skipped subnet does not let it pass.
+        subnets = all_of([_subnets(proxy.skipped_subnets), negate(self.member)])
+        declared = any_of(port_range(TCP, n, n) for protocol, n in declared_ports(target.obj) if protocol == TCP)
+        undeclared = all_of([any_of(server.steps[-1].when for server in servers), negate(declared)])
+        first_request = all_of([undeclared, self._access(proxy.initial_policy)])
         bypasses: dict[str, Condition] = {
             "the port skips the Linkerd proxy": tcp_ports(proxy.skipped_ports),
-            "the source's subnet skips the Linkerd proxy": _subnets(proxy.skipped_subnets),
+            "the source's subnet skips the Linkerd proxy": subnets,
+            "the pod does not declare the port, so its Server misses the first request": first_request,
             "IPv6 skips the Linkerd proxy, because disableIPv6 is set": proxy.skips_ipv6 and within("target", ["::/0"]),
         }
         steps = [Step(when, "allow", reason, default=True) for reason, when in bypasses.items()]
@@ -209,7 +231,7 @@ class Linkerd(Mesh):
         selector = chosen.get("selector") or {}
         if "name" not in chosen and not Selector.model_validate(selector).matches(labels_of(server)):
             return False
-        networks = _networks(client["networks"]) if client.get("networks") else True
+        networks = _networks(client["networks"]) if client.get("networks") else self._access("cluster-unauthenticated")
         mesh_tls = client.get("meshTLS") or {}
         if client.get("unauthenticated") or mesh_tls.get("unauthenticatedTLS"):
             return networks
@@ -243,11 +265,17 @@ class Linkerd(Mesh):
         if kind in {"server", "namespace"}:
             return bool(kind == "namespace" or reference["name"] == name_of(server))
         route_kind = {"httproute": "HTTPRoute", "grpcroute": "GRPCRoute"}[kind]
-        group = reference.get("group") or GROUP
-        route = self._find(group, route_kind, server["metadata"]["namespace"], reference["name"])
-        parents = (route.get("spec") or {}).get("parentRefs") or ()
-        is_attached = any((parent.get("kind"), parent["name"]) == ("Server", name_of(server)) for parent in parents)
-        return is_attached and server["spec"].get("proxyProtocol") not in {"opaque", "TLS"}
+        group, home = reference.get("group") or GROUP, server["metadata"]["namespace"]
+        route, protocol = self._find(group, route_kind, home, reference["name"]), server["spec"].get("proxyProtocol")
+        if protocol in {"opaque", "TLS"} or (protocol == "gRPC") != (route_kind == "GRPCRoute"):
+            return False
+
+        def is_server(parent: Object) -> bool:
+            key = parent.get("group", group), parent.get("kind"), parent.get("namespace", home), parent["name"]
+            return key == (GROUP, "Server", home, name_of(server))
+
+        is_refused = any(is_server(parent) for parent, _ in refusals(route))
+        return any(map(is_server, value_at(route, "spec.parentRefs") or ())) and not is_refused
 
     def _find(self, group: str, kind: str, namespace: str, name: str) -> Object:
         if (group, kind) not in self._referenced:

@@ -11,7 +11,7 @@ from pytest_k8sha.extension import FieldPath, Rule, annotations_of, lint_rule, n
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
-from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY
+from pytest_k8sha.systems.linkerd.policy_evaluation import ACCESS_POLICIES, DEFAULT_POLICY, OWN_PORTS, PROXY_PORT
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
@@ -35,7 +35,6 @@ IGNORED_SETTING = Rule(
 
 GROUP, GATEWAY_API = "policy.linkerd.io", "gateway.networking.k8s.io"
 INJECT = "linkerd.io/inject"
-ACCESS_POLICIES = ("deny", "audit", *(f"{s}-{c}authenticated" for s in ("all", "cluster") for c in ("", "un")))
 PROTOCOLS = ("unknown", "HTTP/1", "HTTP/2", "gRPC", "opaque", "TLS")
 ANNOTATIONS = {INJECT: ("enabled", "disabled", "ingress"), DEFAULT_POLICY: ACCESS_POLICIES}
 TARGETS = (
@@ -77,7 +76,12 @@ def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Finding]
             remedy = f"use one of: {', '.join(values)}"
             yield REJECTED.failed(f"invalid:{field}", at / field, f"{field} cannot be {spec[field]}", remedy)
     port, selected = spec["port"], selected_pods(server, pods)
-    names = {entry.get("name") for pod in selected for each in containers(pod) for entry in each.get("ports") or ()}
+    entries = [entry for pod in selected for each in containers(pod) for entry in each.get("ports") or ()]
+    names, numbers = ({entry.get(key) for entry in entries} for key in ("name", "containerPort"))
+    if selected and isinstance(port, int) and port not in {*numbers, *OWN_PORTS, PROXY_PORT}:
+        message = f"its pods do not declare port {port}, so the default policy decides the first request after a pause"
+        remedy = f"add containerPort: {port} to the container that listens on it"
+        yield INEFFECTIVE_POLICY.failed("undeclared-port", at / "port", message, remedy)
     # The injector adds ports whose names begin with linkerd-.
     if selected and isinstance(port, str) and port not in names and not port.startswith("linkerd-"):
         message = f"its pods have no container port named {port}, so it protects no port"

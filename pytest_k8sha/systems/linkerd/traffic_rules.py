@@ -73,7 +73,8 @@ def _backend_mistakes(obj: Object, group: Sequence[Backend], scope: Scope) -> It
         service = scope.by_name("", "Service", namespace).get(name)
         ports = [entry["port"] for entry in value_at(service, "spec.ports") or ()]
         if port is None and obj["kind"] == "HTTPRoute":
-            yield REJECTED.failed("no-port", at, f"the backend {name} has no port", "set it to a port of the Service")
+            message = f"the backend {name} has no port, so its requests fail"
+            yield INEFFECTIVE_ROUTE.failed("no-port", at, message, "set it to a port of the Service")
         elif has_weight and port and ports and port not in ports:
             remedy = f"use one of its ports: {', '.join(map(str, ports))}"
             yield INEFFECTIVE_ROUTE.failed("unknown-port", at, f"Service {name} has no port {port}", remedy)

@@ -223,6 +223,54 @@ def test_the_default_policy_of_linkerd_covers_the_other_ports() -> None:
     assert answer(SERVER, settings) == EVERY_PORT
 
 
+def test_an_invalid_default_policy_of_a_pod_leaves_that_of_the_cluster() -> None:
+    ledger = pod("bank/ledger", "linkerd-proxy", annotations={"config.linkerd.io/default-inbound-policy": "Deny"})
+    assert answer(ledger, SERVER) == "TCP 1-5431, 5433-65535"
+
+
+def test_a_server_authorization_without_networks_admits_only_those_of_the_cluster() -> None:
+    settings = config_map("linkerd/linkerd-config", {"values": "clusterNetworks: 192.168.0.0/16"})
+    everybody = linkerd("ServerAuthorization", "{server: {name: p}, client: {unauthenticated: true}}")
+    assert answer(DENYING, SERVER, everybody, settings) == CLOSED
+
+
+REFUSED = {
+    "controllerName": "linkerd.io/policy-controller",
+    "parentRef": {"kind": "Server", "name": "p"},
+    "conditions": [{"type": "Accepted", "status": "False", "reason": "RouteReasonConflicted"}],
+}
+
+
+@pytest.mark.parametrize(
+    ("kind", "protocol", "parent", "statuses", "expected"),
+    [
+        ("HTTPRoute", "HTTP/1", "", [], "TCP 5432"),
+        ("GRPCRoute", "gRPC", "", [], "TCP 5432"),
+        ("HTTPRoute", "gRPC", "", [], CLOSED),
+        ("GRPCRoute", "unknown", "", [], CLOSED),
+        ("HTTPRoute", "HTTP/1", "group: gateway.networking.k8s.io", [], CLOSED),
+        ("HTTPRoute", "HTTP/1", "", [REFUSED], CLOSED),
+    ],
+)
+def test_a_route_opens_a_server_only_if_linkerd_uses_it(
+    kind: str, protocol: str, parent: str, statuses: list[Object], expected: str
+) -> None:
+    server = linkerd("Server", f"{{podSelector: {{}}, port: sql, proxyProtocol: {protocol}}}")
+    route = linkerd(kind, f"{{parentRefs: [{{kind: Server, name: p, {parent}}}]}}") | {"status": {"parents": statuses}}
+    assert answer(DENYING, server, route, authorization(target=f"kind: {kind}, name: p")) == expected
+
+
+def test_a_server_does_not_close_a_port_that_the_pod_does_not_declare() -> None:
+    """The proxy applies the default policy to the first request."""
+    server = linkerd("Server", "{podSelector: {}, port: 9090}")
+    only_that_port = network_policy("bank", "{podSelector: {}, ingress: [{ports: [{port: 9090}]}]}")
+    assert answer(pod("bank/ledger", "linkerd-proxy"), server, only_that_port) == "TCP 9090"
+    assert (
+        answer(pod("bank/ledger", "linkerd-proxy", ports=[{"containerPort": 9090}]), server, only_that_port) == CLOSED
+    )
+    assert answer(DENYING, server, only_that_port) == CLOSED
+
+
 def with_linkerd_init(arguments: str) -> Object:
     init = {"name": "linkerd-init", "args": arguments.split()}
     return {**DENYING, "spec": {**DENYING["spec"], "initContainers": [init]}}
@@ -242,6 +290,17 @@ def with_linkerd_init(arguments: str) -> Object:
 def test_what_linkerd_does_not_redirect_stays_open(arguments: str, expected: str) -> None:
     """Skipped ports and subnets bypass the policies, even if no container declares the port."""
     assert answer(with_linkerd_init(arguments), SERVER) == expected
+
+
+def test_an_annotation_does_not_change_what_the_init_container_has_redirected() -> None:
+    ledger = with_linkerd_init("--inbound-ports-to-ignore 4190,4191")
+    annotations = {**ledger["metadata"]["annotations"], "config.linkerd.io/skip-inbound-ports": "5432"}
+    assert answer({**ledger, "metadata": {**ledger["metadata"], "annotations": annotations}}, SERVER) == CLOSED
+
+
+def test_a_skipped_subnet_admits_only_clients_without_a_proxy() -> None:
+    ledger = with_linkerd_init("--subnets-to-ignore 10.0.0.0/8")
+    assert answer(MESHED_WEB, ledger, SERVER) == "TCP without the proxy of Linkerd"
 
 
 def test_an_annotation_skips_subnets() -> None:
