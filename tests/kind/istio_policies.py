@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from random import Random
-from types import SimpleNamespace
 from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
@@ -15,9 +14,9 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller
 from pytest_k8sha.faults.meshes.mesh import CALLERS, PORT, MeshService
 from pytest_k8sha.faults.meshes.testbed import OUTSIDER, Testbed
-from pytest_k8sha.rules.tenancy.network import tenant_connections
 from pytest_k8sha.systems.istio.service_meshes import SECURITY, Istio
 from tests.kind.istio_rig import ROOT
+from tests.kind.service_meshes import Comparison, evaluated
 
 Object = dict[str, Any]
 
@@ -66,18 +65,14 @@ def random_policies(random: Random, service: MeshService, shop: str) -> list[Obj
     return objects
 
 
-def comparisons(cluster: Cluster, seeds: range) -> Iterator[tuple[str, bool | None, bool]]:
-    """Yields the case, the evaluator's answer, and whether any request was served."""
+def comparisons(cluster: Cluster, seeds: range) -> Iterator[Comparison]:
     bank, shop = (Testbed(Istio(), MeshService(cluster, nonce(name)), 60) for name in ("bank", "shop"))
     namespaces, origin = [bank.service.namespace, shop.service.namespace], bank.caller().origin
-    expects = SimpleNamespace(labels={}, visitors=[])
-    tenants: Any = [SimpleNamespace(name=n, namespaces=[n], expects=expects, people=list) for n in namespaces]
     with bank.running(["a"]), shop.running([], [*CALLERS, OUTSIDER]):
         for seed in seeds:
             policies = random_policies(Random(seed), bank.service, shop.service.namespace)  # noqa: S311 - test data
             _enforce(bank, policies, f"marker-{seed}-end")
-            cluster.snapshot.forget()
-            connections = tenant_connections.read(cluster, tenants)
+            connections = evaluated(cluster, namespaces)
             assert connections.addons
             workloads = [workload for tenant in connections.tenants for workload in tenant.workloads]
             (server,) = (workload for workload in workloads if workload.pod.name == bank.server("a"))

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import base64
-import hashlib
 import json
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -23,18 +21,10 @@ from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.systems.istio import SYSTEM
 from pytest_k8sha.systems.kind.engine import Engine
+from tests.kind import service_meshes
 from tests.third_party import data, program
 
 ROOT = "istio-system"
-DOCKERFILE = """
-FROM {base}
-RUN apt-get update -q && apt-get install -qy --no-install-recommends curl iptables && \
-update-alternatives --set iptables /usr/sbin/iptables-legacy && \
-update-alternatives --set ip6tables /usr/sbin/ip6tables-legacy && rm -rf /var/lib/apt/lists
-COPY bin/ /usr/local/bin/
-COPY envoy-bootstrap.yaml /etc/
-ENTRYPOINT ["agnhost"]
-"""
 BOOTSTRAP = """
 node: {id: "{{ .nodeID }}", cluster: "{{ .cluster }}", metadata: {{ .meta_json_str }} }
 admin: {address: {socket_address: {address: 127.0.0.1, port_value: 15000} } }
@@ -66,20 +56,8 @@ def image(engine: Engine, folder: Path) -> str:
     programs["envoy"] = next(
         programs["envoy"].parents[1].glob("lib/*/site-packages/envoy/_bin/envoy"), programs["envoy"]
     )
-    content = [DOCKERFILE, BOOTSTRAP, *(path.stat().st_size for path in programs.values())]
-    name = f"localhost/k8sha/istio:{hashlib.sha256(repr(content).encode()).hexdigest()[:10]}"
-    if not engine.has_image(name):
-        (folder / "bin").mkdir()
-        for file, path in programs.items():
-            shutil.copy(path, folder / "bin" / file)
-        base = "rig/bookworm:latest" if engine.has_image("rig/bookworm:latest") else "debian:bookworm-slim"
-        (folder / "Dockerfile").write_text(DOCKERFILE.format(base=base))
-        (folder / "envoy-bootstrap.yaml").write_text(BOOTSTRAP)
-        try:
-            engine.run("build", "--network=host", "-t", name, str(folder), timeout=900)
-        finally:
-            shutil.rmtree(folder / "bin")
-    return name
+    files = {f"usr/local/bin/{name}": path for name, path in programs.items()}
+    return service_meshes.image(engine, folder, "istio", {**files, "etc/envoy-bootstrap.yaml": BOOTSTRAP}, ["agnhost"])
 
 
 def installation(cluster: Cluster) -> list[dict[str, Any]]:

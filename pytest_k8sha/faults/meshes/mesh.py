@@ -84,6 +84,8 @@ class ServiceMesh:
     name: str
     api_group: str
     """The trials run on the clusters that serve this API group."""
+    discovers_on_first_use: bool = False
+    """Whether proxies, by design, ask the control plane when they first use a Service, and fail without it."""
 
     def enrollment(self, cluster: Cluster) -> Enrollment:
         return Enrollment()

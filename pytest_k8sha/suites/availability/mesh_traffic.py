@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import ExitStack
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from math import sqrt
 from statistics import NormalDist
+from threading import Event
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
@@ -15,7 +17,7 @@ from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
-from pytest_k8sha.faults.meshes.callers import Reply, summary
+from pytest_k8sha.faults.meshes.callers import Caller, Reply, summary
 from pytest_k8sha.faults.meshes.mesh import CALLERS
 from pytest_k8sha.faults.meshes.testbed import BATCH, INTERVAL, REQUIRES, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes.interval import Interval
@@ -104,8 +106,8 @@ def _all_served(judge: Judge, subject: str, replies: Sequence[Reply]) -> bool:
     severity="critical",
     impact="disrupt",
     why="If proxies need the control plane for each connection, its outage or upgrade stops every service at once.",
-    remedy="Let workload certificates live longer than an outage of the control plane, and keep the control plane out "
-    "of the proxies' probes and of the path of requests.",
+    remedy="Let workload certificates live longer than an outage of the control plane, let proxies cache a Service for "
+    "longer than the pauses between requests, and keep the control plane out of their probes and request paths.",
     controls=RECOVERY,
     requires=REQUIRES,
     causes=[
@@ -134,8 +136,9 @@ def control_plane_trial(testbed: Testbed, judge: Judge) -> None:
         if not testbed.reaches(judge, busy, "a"):
             return
         with ExitStack() as faults:
-            for pod, container in victims:
-                faults.enter_context(stopped(cluster, pod, container))
+            with kept_busy(busy):
+                for pod, container in victims:
+                    faults.enter_context(stopped(cluster, pod, container))
             outage, replies = clock.Deadline(testbed.limit), busy.send(BATCH)
             while not outage.passed:
                 clock.pause(INTERVAL)
@@ -145,13 +148,37 @@ def control_plane_trial(testbed: Testbed, judge: Judge) -> None:
         helper_pods.wait_for(cluster, pods, what="the mesh's control plane is ready again", timeout=RESTART_TIMEOUT)
         judge_outage(judge, mesh, "a caller with earlier requests", replies, testbed.limit)
         if all(reply.server for reply in first_replies) or testbed.reaches(judge, idle, "a"):
-            judge_outage(judge, mesh, "a caller without earlier requests", first_replies, testbed.limit)
+            caller, by_design = "a caller without earlier requests", testbed.mesh.discovers_on_first_use
+            judge_outage(judge, mesh, caller, first_replies, testbed.limit, by_design=by_design)
 
 
-def judge_outage(judge: Judge, mesh: str, caller: str, replies: Sequence[Reply], seconds: float) -> None:
+@contextmanager
+def kept_busy(caller: Caller) -> Iterator[None]:
+    """Sends requests during the block, because a proxy may forget a Service that is not used for a few seconds."""
+    ended = Event()
+
+    def send() -> None:
+        while not ended.wait(INTERVAL):
+            caller.send()
+
+    with ThreadPoolExecutor(1) as pool:
+        sending = pool.submit(send)
+        try:
+            yield
+        finally:
+            ended.set()
+    sending.result()
+
+
+def judge_outage(  # noqa: PLR0913, RUF100
+    judge: Judge, mesh: str, caller: str, replies: Sequence[Reply], seconds: float, *, by_design: bool = False
+) -> None:
     failed = [reply for reply in replies if not reply.server]
     judge.measure(f"{mesh}: failed requests of {caller}", len(failed), "requests")
     observation = f"{len(failed)} of {len(replies)} requests failed while the control plane was down for {seconds:g} s"
     description = f"{observation}: {summary(failed)}" if failed else observation
     subject = Subject(f"{mesh}: {caller}", ObjectRef.for_name(mesh))
-    judge.that(not failed, subject, seen=description, code="needs-control-plane")
+    if failed and by_design:
+        judge.skip(subject, f"{description}; no setting prevents this, so run several replicas of the control plane")
+    else:
+        judge.that(not failed, subject, seen=description, code="needs-control-plane")

@@ -30,6 +30,7 @@ class Linkerd(ServiceMesh):
 
     name = "Linkerd"
     api_group = GROUP
+    discovers_on_first_use = True
 
     def enrollment(self, cluster: Cluster) -> Enrollment:
         configurations = cluster.resource("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration").list()

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from tests.integration.setups.lab import Lab
 
 GOOD = Mutant(title="the good set-up", checks=["AVL-ALL-000"], name="good")
+MUTANTS = mutants.load([linkerd.SYSTEM.fixtures / "mutants" / "linkerd"])
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +30,7 @@ def meshed(lab: Lab) -> Cluster:
     return lab.cluster
 
 
-@pytest.mark.parametrize("mutant", [GOOD, *mutants.of_system(linkerd.SYSTEM).values()], ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize("mutant", [GOOD, *MUTANTS.values()], ids=lambda mutant: mutant.name)
 def test_only_the_check_of_a_mutant_fails(meshed: Cluster, mutant: Mutant) -> None:
     judges = {check: Judge() for check in ("TEN-LKD-001", "AVL-LKD-001", "FLT-LKD-001")}
     with kept(meshed, mutant, linkerd.SYSTEM.fixtures / "good.yaml"):

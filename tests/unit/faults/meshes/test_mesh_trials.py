@@ -6,6 +6,7 @@ import base64
 import json
 from collections.abc import Callable, Iterable
 from itertools import chain, repeat
+from threading import Event
 from types import SimpleNamespace
 from typing import Any
 
@@ -23,7 +24,7 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import spec_of
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import api_groups, lacks_system
-from pytest_k8sha.suites.availability.mesh_traffic import judge_outage, judge_share, share_interval
+from pytest_k8sha.suites.availability.mesh_traffic import judge_outage, judge_share, kept_busy, share_interval
 from pytest_k8sha.suites.failover.mesh_failover import judge_move
 from pytest_k8sha.suites.tenancy.mesh_access import Forbidden, check_mtls, judge_policy
 from tests import detection
@@ -103,6 +104,19 @@ def test_one_failed_request_without_the_control_plane_fails() -> None:
     judge_outage(judge := Judge(), "Mesh", "a caller", [A, BROKEN, A], 60)
     assert detection.failures(judge) == [("Mesh: a caller", "needs-control-plane")]
     assert all(value in judge.findings[0].seen for value in ("1 of 3", "60 s", f"1 {BROKEN}"))
+
+
+@pytest.mark.parametrize(("reply", "verdict"), [(A, Verdict.PASSED), (BROKEN, Verdict.NOT_EVALUATED)])
+def test_a_failure_that_no_setting_prevents_is_named_as_skipped(reply: Reply, verdict: Verdict) -> None:
+    judge_outage(judge := Judge(), "Mesh", "a caller", [reply], 60, by_design=True)
+    assert judge.conclude()[0] is verdict
+
+
+def test_a_caller_keeps_sending_while_the_control_plane_stops() -> None:
+    sent = Event()
+    caller: Any = SimpleNamespace(send=sent.set)
+    with kept_busy(caller):
+        assert sent.wait(30)
 
 
 @pytest.mark.parametrize(
