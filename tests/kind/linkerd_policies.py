@@ -139,7 +139,7 @@ class Tenants:
         for access, status in (("audit", 200), ("deny", 403)):
             self.cluster.apply([server(MARKER, accessPolicy=access)])
             eventually(
-                lambda: {reply.status for reply in self.send("shop/outsider", ends)},
+                lambda: {reply.status for reply in self.send("bank/teller", ends)},
                 accept={status}.__eq__,
                 what="the proxies have the policies",
                 describe=str,

@@ -95,7 +95,8 @@ def linted(objects: list[Object], rules: str = "LNT-04") -> set[str]:
 
 class TestPolicies:
     @pytest.fixture(scope="class")
-    def tenants(self, cluster: Cluster) -> Iterator[Tenants]:
+    @classmethod
+    def tenants(cls, cluster: Cluster) -> Iterator[Tenants]:
         with linkerd_policies.running(cluster) as running:
             yield running
 
@@ -162,7 +163,8 @@ class TestReadOnlyChecks:
     """Each mutant is that of the same name in the fixtures, and real requests show its effect."""
 
     @pytest.fixture(scope="class")
-    def testbed(self, cluster: Cluster) -> Iterator[Testbed]:
+    @classmethod
+    def testbed(cls, cluster: Cluster) -> Iterator[Testbed]:
         testbed = Testbed(Linkerd(), MeshService(cluster, "meshed", "orders"), 90)
         with testbed.running(["a"], ["caller", OUTSIDER]):
             yield testbed
