@@ -30,6 +30,8 @@ BANK, SHOP = "bank", "shop"
 PORTS, MARKER, UNDECLARED = range(8001, 8013), 8100, 8200
 """Every server listens on all of them. The Server for `MARKER` shows when the proxies have new policies."""
 HEALTH = "/healthz"
+UNSUPPORTED_PROTOCOL = 1
+"""The exit code of curl if a Server for gRPC answers in HTTP/2, which says nothing about authorization."""
 SUFFIX = "serviceaccount.identity.linkerd.cluster.local"
 SETTING = "config.linkerd.io/"
 IDENTITY_PORTS, OPAQUE_PORTS = f"{SETTING}proxy-require-identity-inbound-ports", f"{SETTING}opaque-ports"
@@ -159,6 +161,8 @@ class Tenants:
         workloads = {str(workload): workload for tenant in connections.tenants for workload in tenant.workloads}
         for client, answers in zip(self.clients, replies, strict=True):
             for (name, port), reply in zip(ends, answers, strict=True):
+                if reply.exit_code == UNSUPPORTED_PROTOCOL:
+                    continue
                 assert reply.status in {200, 403, 404, 502} or reply.is_closed, (case, client, name, port, reply)
                 answer = connections.addons.allows(workloads[client], workloads[name], "TCP", port)
                 yield f"{case}, {client} to {name}:{port} ({reply}):", answer, reply.status == 200
@@ -301,7 +305,8 @@ def random_policies(random: Random, tenants: Tenants, ports: Sequence[int]) -> l
         ]
         return [*random.sample(identities, random.random() < 0.7), *([some_network()] if random.random() < 0.4 else [])]
 
-    objects = authorization(None, *requirements()) if random.random() < 0.25 else []
+    # A policy for the namespace must not authorize the client of `MARKER`.
+    objects = authorization(None, account("web", SHOP)) if random.random() < 0.25 else []
     for port in random.sample(ports, len(ports) - 1):
         apps = {"key": "app", "operator": random.choice(["In", "NotIn"]), "values": ["ledger"]}
         target = server(

@@ -32,7 +32,7 @@ Object = dict[str, Any]
 ROOT, OFFICE = "linkerd", "office"
 """The namespaces of the control plane, and of a pod whose address is not in Linkerd's ``clusterNetworks``."""
 MULTICLUSTER = "linkerd-multicluster"
-TIMEOUT = 400
+TIMEOUT = 240
 PROGRAMS = {
     "usr/local/bin/agnhost": "agnhost",
     "controller": "linkerd-controller",
@@ -63,7 +63,7 @@ proxy:
 LINK = """
 apiVersion: v1
 kind: Secret
-metadata: {name: west}
+metadata: {name: cluster-credentials-west}
 type: mirror.linkerd.io/remote-kubeconfig
 stringData:
   kubeconfig: |
@@ -83,7 +83,7 @@ spec:
   targetClusterName: west
   targetClusterDomain: cluster.local
   targetClusterLinkerdNamespace: linkerd
-  clusterCredentialsSecret: west
+  clusterCredentialsSecret: cluster-credentials-west
   gatewayPort: "4143"
   gatewayIdentity: linkerd-gateway.linkerd-multicluster.serviceaccount.identity.linkerd.cluster.local
   probeSpec: {path: /ready, port: "4191", period: 2s, timeout: 5s}

@@ -219,7 +219,8 @@ class TestReadOnlyChecks:
             await_verdict(cluster, "FLT-LKD-001", "passed")
             assert_replies(testbed, {200}, host=mirror)
             for check in ("FLT-LKD-001", "TEN-LKD-001"):
-                assert judged(cluster, check).conclude()[0] == "passed"
+                verdict, reason = judged(cluster, check).conclude()
+                assert verdict == "passed", reason
             with scaled_down(cluster, "linkerd-gateway", linkerd_rig.MULTICLUSTER):
                 await_verdict(cluster, "FLT-LKD-001", "failed")
                 assert not testbed.caller(host=mirror).send()[0].server

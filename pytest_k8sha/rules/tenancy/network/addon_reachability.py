@@ -94,7 +94,7 @@ class AddonReachability:
         namespace = source.pod.namespace
         path = self._complete(self._inbound(target), namespace, target, relabelled=False)
         resolvers = pod_facts.of_namespace("source", namespace), self._facts.of_workload("source", source)
-        answer = _answer(path.assigned(*resolvers, pod_facts.of_port(protocol, port)).condition)
+        answer = _answer(assign(path.assigned(*resolvers).condition, pod_facts.of_port(protocol, port)))
         return None if answer.doubts else answer.values is not None
 
     def between(self, source: TenantPods, target: TenantPods) -> Result:
