@@ -29,5 +29,5 @@ assumed:
     says: the metadata of a service instance by which the weights trial selects a pod
 not_judged:
 - which tenant the sources and destinations of intentions belong to
-- the mesh trials were not run against the real program; Consul 1.7.3 only confirmed the rules for resolvers and splitters
+- "the mesh trials were not run: conda-forge has Consul 1.7.3, which answers `invalid config entry kind: service-intentions`; it confirmed only the rules for resolvers and splitters"
 - the loss of Consul's servers, which also hold data outside the mesh

@@ -6,7 +6,8 @@ groups:
 - smi-spec.io
 page: service-meshes.md
 read: its policies, routes, profiles, Links and mirrored Services, and TrafficSplits
-levels: [manifests, state]
+levels: [manifests, state, behaviour]
+ran: edge-26.8.3
 assumed:
   policies:
     is:
@@ -43,8 +44,13 @@ assumed:
     is: backendRequest
     at: https://github.com/linkerd/linkerd2/blob/b24cd4059841f8cee2fb7a9c2ac23a693c583579/policy-controller/runtime/src/admission.rs
     says: the webhook refuses a route in which it exceeds `request`
+  discovery_cache:
+    is: outboundDiscoveryCacheUnusedTimeout
+    at: https://github.com/linkerd/linkerd2/issues/10200
+    says: a proxy forgets a Service after 5 s without a request, and then needs the control plane to reach it
 not_judged:
-- the mesh trials, whose configuration was not run against the real program
+- FLT-MSH-001 was not run, since the tests have neither linkerd-smi nor linkerd-failover
+- Linkerd's CNI plugin, its high-availability mode, and requests of gRPC clients were not run
 - certificates and their expiry, rate limits, EgressNetworks and external workloads
 - the Secret of a Link, and the endpoints of remote discovery and of federated Services
 - no test uses the real CRD of TrafficSplit

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 MIRROR, SOURCE_CLUSTER = "mirror.linkerd.io/mirrored-service", "mirror.linkerd.io/cluster-name"
+EXTENSION = "linkerd.io/extension"
 REMOTE_DISCOVERY = "multicluster.linkerd.io/remote-discovery"
 
 
@@ -69,7 +70,11 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         else:
             judge.skip(server, "it selects no running pod")
     for policy in policies:
-        report_problems(judge, policy, missing_references(policy, scope), "the objects that it refers to exist")
+        problems = list(missing_references(policy, scope))
+        if EXTENSION in labels_of(policy) and {problem.code for problem in problems} == {"missing:ServiceAccount"}:
+            judge.skip(policy, "Linkerd's chart authorizes an extension that is not installed")
+        else:
+            report_problems(judge, policy, problems, "the objects that it refers to exist")
 
 
 def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:

@@ -56,8 +56,6 @@ class Settings(NamedTuple):
 class Server(NamedTuple):
     selector: Selector
     steps: tuple[Step, ...]
-    for_routes: frozenset[Step] = frozenset()
-    """The steps that authorize only a route."""
 
 
 @dataclass(frozen=True)
@@ -66,7 +64,6 @@ class Proxy:
     skipped_ports: str = ""
     identity_ports: str = ""
     skipped_subnets: str = ""
-    opaque_ports: str = ""
     skips_ipv6: bool = False
     initial_policy: str = "deny"
     """Applies to a port that the pod does not declare, until the proxy has looked that port up."""
@@ -159,7 +156,6 @@ class Linkerd(Mesh):
             annotations.get("config.linkerd.io/skip-inbound-ports", ""),
             annotations.get("config.linkerd.io/proxy-require-identity-inbound-ports", ""),
             annotations.get("config.linkerd.io/skip-subnets", ""),
-            annotations.get("config.linkerd.io/opaque-ports", ""),
         )
 
     def inbound(self, target: Workload) -> InboundProxy | None:
@@ -188,9 +184,7 @@ class Linkerd(Mesh):
             "IPv6 skips the Linkerd proxy, because disableIPv6 is set": proxy.skips_ipv6 and within("target", ["::/0"]),
         }
         steps = [Step(when, "allow", reason, default=True) for reason, when in bypasses.items()]
-        is_http = negate(all_of([tcp_ports(proxy.opaque_ports), self.member]))  # a client's proxy decides that
-        for server in servers:
-            steps += (s._replace(when=all_of([s.when, is_http])) if s in server.for_routes else s for s in server.steps)
+        steps += [step for server in servers for step in server.steps]
         if proxy.default_policy != "audit":
             steps.append(Step(all_of([tcp_ports(proxy.identity_ports), negate(self.member)]), "deny"))
         why = f"no Server selects the port, and Linkerd's default policy is {proxy.default_policy}"
@@ -217,7 +211,7 @@ class Linkerd(Mesh):
         mistake = f"is {access}, which admits every namespace: authorize the clients that connect today, then set deny"
         rule = AllowRule(f"spec.accessPolicy of {name}", mistake)
         why = f"{name} has the accessPolicy {access}"
-        steps, for_routes = [Step(all_of([ports, self._access(access)]), "allow", why, rule=rule)], set[Step]()
+        steps = [Step(all_of([ports, self._access(access)]), "allow", why, rule=rule)]
         for obj in self._authorizations.get(server["metadata"]["namespace"], ()):
             authorize = self._server_authorization if obj["kind"] == "ServerAuthorization" else self._policy
             try:
@@ -228,9 +222,7 @@ class Linkerd(Mesh):
                 mistake = "requires no particular identity: require the service accounts that connect today"
                 rule = AllowRule(policy_name(obj), mistake)
                 steps.append(Step(all_of([ports, clients]), "allow", f"authorized by {rule.name}", rule=rule))
-                if str(value_at(obj, "spec.targetRef.kind")).lower().endswith("route"):
-                    for_routes.add(steps[-1])
-        return Server(selector, (*steps, Step(ports, "deny", name)), frozenset(for_routes))
+        return Server(selector, (*steps, Step(ports, "deny", name)))
 
     def _server_authorization(self, obj: Object, server: Object) -> Condition:
         chosen, client = obj["spec"]["server"], obj["spec"]["client"]

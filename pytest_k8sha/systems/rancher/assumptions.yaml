@@ -27,5 +27,5 @@ assumed:
     at: pkg/controllers/managementuser/rbac/project_handler.go
     says: only a namespace with this annotation is deleted with its project; any other just leaves it
 not_judged:
-- the tenancy model was not run against the real program, and creates projects only on the cluster `local`
+- the tenancy model was not run, since 11 of Rancher's dependencies were not available as Go modules; it creates projects only on the cluster `local`
 - the quotas of the projects of a downstream cluster, which does not hold them; role templates

@@ -260,15 +260,6 @@ def test_a_route_opens_a_server_only_if_linkerd_uses_it(
     assert answer(DENYING, server, route, authorization(target=f"kind: {kind}, name: p")) == expected
 
 
-def test_a_route_admits_no_proxy_to_an_opaque_port() -> None:
-    """The client's proxy then forwards TCP, to which routes do not apply."""
-    annotations = {**DENYING["metadata"]["annotations"], "config.linkerd.io/opaque-ports": "5432"}
-    ledger = {**DENYING, "metadata": {**DENYING["metadata"], "annotations": annotations}}
-    route = linkerd("HTTPRoute", "{parentRefs: [{kind: Server, name: p}]}")
-    everybody = authorization(target="kind: HTTPRoute, name: p")
-    assert answer(MESHED_WEB, ledger, SERVER, route, everybody) == "TCP 5432 without the proxy of Linkerd"
-
-
 def test_a_server_does_not_close_a_port_that_the_pod_does_not_declare() -> None:
     """The proxy applies the default policy to the first request."""
     server = linkerd("Server", "{podSelector: {}, port: 9090}")

@@ -155,6 +155,15 @@ def test_a_check_fails_on_a_cluster(check: str, kind: str, patch: str, code: str
     assert verdict(changed(kind, patch), check) == (Verdict.FAILED, code)
 
 
+@pytest.mark.parametrize(
+    ("labels", "expected"), [("{}", Verdict.FAILED), ("{linkerd.io/extension: a}", Verdict.PASSED)]
+)
+def test_the_chart_of_an_extension_may_authorize_one_that_is_not_installed(labels: str, expected: Verdict) -> None:
+    spec = "{requiredAuthenticationRefs: [{kind: ServiceAccount, name: prometheus, namespace: linkerd-viz}]}"
+    objects = changed("AuthorizationPolicy", f"{{metadata: {{labels: {labels}}}, spec: {spec}}}")
+    assert verdict(objects, "policies")[0] is expected
+
+
 def test_missing_evidence_is_no_pass() -> None:
     assert verdict(changed("HTTPRoute", "status: null"), "traffic")[0] is Verdict.INCONCLUSIVE
     assert verdict(changed("Service", "metadata: {labels: null}"), "links")[0] is Verdict.INCONCLUSIVE
