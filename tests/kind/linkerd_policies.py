@@ -14,6 +14,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.meshes import callers
@@ -30,6 +31,8 @@ BANK, SHOP = "bank", "shop"
 PORTS, MARKER, UNDECLARED = range(8001, 8013), 8100, 8200
 """Every server listens on all of them. The Server for `MARKER` shows when the proxies have new policies."""
 HEALTH = "/healthz"
+CACHE_SECONDS = 8
+"""A client's proxy remembers the protocol of a port for 5 s after the last request, which was that of another case."""
 UNSUPPORTED_PROTOCOL = 1
 """The exit code of curl if a Server for gRPC answers in HTTP/2, which says nothing about authorization."""
 SUFFIX = "serviceaccount.identity.linkerd.cluster.local"
@@ -154,8 +157,10 @@ class Tenants:
         """A refusal is 403, 404 for a request without a route, or a closed connection, which the client's proxy
         reports as 502. The servers answer every request with 200."""
         ends = [(name, port) for name in self.servers for port in ports]
+        cache = clock.Deadline(CACHE_SECONDS)
         with self.configured(objects, annotations):
             connections = evaluated(self.cluster, [BANK, SHOP, OFFICE])
+            clock.pause(cache.left)
             replies = parallel_map(lambda client: self.send(client, ends), self.clients, workers=2)
         assert connections.addons
         workloads = {str(workload): workload for tenant in connections.tenants for workload in tenant.workloads}
