@@ -106,7 +106,7 @@ class TestPolicies:
     def test_the_evaluation_agrees_with_the_proxies_on_generated_policies(self, tenants: Tenants) -> None:
         service_meshes.assert_agreement(linkerd_policies.generated_cases(tenants, range(12)))
 
-    def test_the_path_of_a_probe_is_open_to_everybody_and_the_result_says_so(self, tenants: Tenants) -> None:
+    def test_the_path_of_a_probe_is_open_to_all_clients_and_the_result_says_so(self, tenants: Tenants) -> None:
         with tenants.configured([server(PORTS[0])]):
             replies = [tenants.send("shop/outsider", [("bank/ledger", PORTS[0])], "GET", p)[0] for p in (HEALTH, "/")]
             notes = service_meshes.evaluated(tenants.cluster, [BANK]).not_evaluated()
