@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
 from pytest_k8sha.reports import load
 from pytest_k8sha.rules import mutants
@@ -83,6 +86,40 @@ def test_agents_that_reach_only_one_replica(cluster: Cluster, calico_name: str, 
     assert verdict(state.findings) == "passed"
     detection.assert_detected(mutant, {"AVL-CNI-001": judge})
     assert [finding for finding in judge.findings if finding.verdict == "inconclusive"] == []
+
+
+def await_codes(cluster: Cluster, check: Callable[[Cluster, Judge], None], expected: list[str]) -> None:
+    def codes() -> list[str]:
+        cluster.snapshot.forget()
+        check(cluster, judge := Judge())
+        return detection.codes(judge)
+
+    eventually(codes, what=f"the check fails with {expected}", timeout=120, interval=2, accept=expected.__eq__)
+
+
+def test_read_only_checks_find_one_replica_that_no_agent_can_reach(cluster: Cluster, calico_name: str) -> None:
+    """A new agent does not become ready, since it finds Typha by the name of a port."""
+    kubectl = partial(plugin_rig.kubectl, calico_name, "--namespace=kube-system")
+
+    def configure(replicas: int, port_name: str) -> None:
+        change = [{"op": "replace", "path": "/spec/ports/0/name", "value": port_name}]
+        kubectl("patch", "service/calico-typha", "--type=json", f"--patch={json.dumps(change)}")
+        kubectl("scale", "deployment/calico-typha", f"--replicas={replicas}")
+        kubectl(
+            "delete", "pods", "--selector=k8s-app=calico-node", f"--field-selector=spec.nodeName={calico_name}-worker"
+        )
+
+    try:
+        configure(1, "typha")
+        await_codes(cluster, network_replicas.check_replicas, ["few-replicas"])
+        await_codes(cluster, checks.check_settings, ["typha-port-name"])
+        kubectl("wait", "pods", "--selector=k8s-app=calico-node", "--for=condition=Initialized", "--timeout=120s")
+        clock.pause(MUTANT_LIMIT / 2)  # a healthy agent is ready by then
+        await_codes(cluster, checks.check_status, ["agent-not-ready"])
+    finally:
+        configure(2, "calico-typha")
+    plugin_rig.await_ready(cluster, *calico_rig.SELECTORS)
+    await_codes(cluster, checks.check_status, [])
 
 
 @pytest.fixture

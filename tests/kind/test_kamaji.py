@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import is_ready, value_at
+from pytest_k8sha.clusters.kube.objects import is_ready, name_of, value_at
 from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.errors import ApiError
@@ -312,3 +312,10 @@ def test_each_mutant_fails(host: Host) -> None:
         second.model.delete(second)
         assert session.client.answer("/api/v1/namespaces/default").status != 200, "the deletion takes the shared data"
     change(first, {"controlPlane": {"deployment": {"replicas": 0}}})
+
+
+def test_a_run_creates_and_deletes_its_guests(host: Host) -> None:
+    tenants = [{"model": "kamaji", "template": str(template(host)), "timeout": TIMEOUT}]
+    before = {name_of(obj) for obj in stored(host)}
+    assert host.run(tenants, "TEN-LIF-001")["TEN-LIF-001"].verdict == "passed"
+    assert {name_of(obj) for obj in stored(host)} == before
