@@ -1,9 +1,10 @@
-"""A kind cluster of two nodes with a network plugin other than kind's."""
+"""A kind cluster with a network plugin other than kind's."""
 
 from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -40,9 +41,19 @@ def apply(name: str, items: list[dict[str, Any]]) -> None:
     kubectl(name, "apply", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}).encode())
 
 
-def create(name: str, folder: Path, images: Images, image: str, objects: list[dict[str, Any]]) -> None:
+def keep_names_inside(name: str) -> None:
+    """Restarts CoreDNS without its upstream servers. It would need up to two minutes to read a new configuration."""
+    config = kubectl(name, "-n", "kube-system", "get", "configmap", "coredns", "-o", "jsonpath={.data.Corefile}")
+    patch = {"data": {"Corefile": re.sub(r"forward \. /etc/resolv.conf( \{[^}]*\})?", "", config)}}
+    kubectl(name, "-n", "kube-system", "patch", "configmap", "coredns", "-p", json.dumps(patch))
+    kubectl(name, "-n", "kube-system", "delete", "pods", "-l", "k8s-app=kube-dns")
+    kubectl(name, "-n", "kube-system", "rollout", "status", "deployment/coredns", "--timeout=300s")
+
+
+def create(name: str, folder: Path, images: Images, image: str, objects: list[dict[str, Any]], **shape: int) -> None:
     """The provider would wait for nodes that cannot be ready yet, so kind itself creates the cluster."""
-    configuration = json.loads(KindOptions(nodes=2).configuration()) | {"networking": {"disableDefaultCNI": True}}
+    configuration = json.loads(KindOptions.model_validate(shape).configuration())
+    configuration.setdefault("networking", {})["disableDefaultCNI"] = True
     options = [f"--name={name}", f"--kubeconfig={folder / 'kubeconfig'}", "--config=-"]
     options += [f"--image={images.node}"] if images.node else []
     processes.run(["kind", "create", "cluster", *options], timeout=600, stdin=json.dumps(configuration).encode())
@@ -51,22 +62,24 @@ def create(name: str, folder: Path, images: Images, image: str, objects: list[di
     kubectl(name, "wait", "--for=condition=Ready", "nodes", "--all", "--timeout=540s")
 
 
-def order(name: str, images: Images) -> str:
+def order(name: str, images: Images, alias: str = "east") -> str:
     """Returns the value of ``--k8sha-cluster`` for the cluster."""
     uid = kubectl(name, "get", "namespace", "kube-system", "-o", "jsonpath={.metadata.uid}")
-    return f"east=kind:{name},uid={uid},ceiling=disrupt,metadata_service=none,probe-image={images.probe}"
+    return f"{alias}=kind:{name},uid={uid},ceiling=disrupt,metadata_service=none,probe-image={images.probe}"
 
 
 @contextmanager
-def running(plugin: str, folder: Path, images: Images, image: str, objects: list[dict[str, Any]]) -> Iterator[str]:
-    """Yields the name of the cluster. A variable such as ``K8SHA_TEST_CILIUM`` names a cluster that `create` has made,
-    which the tests then use and keep."""
+def running(
+    plugin: str, folder: Path, images: Images, image: str, objects: list[dict[str, Any]], **shape: int
+) -> Iterator[str]:
+    """Yields the name of the cluster, which has two nodes unless ``shape`` has other `KindOptions`. A variable such as
+    ``K8SHA_TEST_CILIUM`` names a cluster that `create` has made, which the tests then use and keep."""
     if kept := os.environ.get(f"K8SHA_TEST_{plugin.upper()}"):
         yield kept
         return
     name = nonce(plugin)
     try:
-        create(name, folder, images, image, objects)
+        create(name, folder, images, image, objects, **shape)
         yield name
     finally:
         options = [f"--name={name}", f"--kubeconfig={folder / 'kubeconfig'}"]

@@ -4,7 +4,8 @@ versions: [v0.15.0, v0.18.1]
 groups: [submariner.io]
 page: service-meshes.md
 read: Gateways and their connections, Clusters, Endpoints, the Submariner and Broker resources; its ServiceExports and ServiceImports
-levels: [manifests, state]
+levels: [manifests, state, behaviour]
+ran: v0.18.1 with VXLAN tunnels; the trial only by hand
 assumed:
   source_namespace:
     is: lighthouse.submariner.io/sourceNamespace
@@ -19,10 +20,16 @@ assumed:
     is: [haStatus, statusFailure, connections]
     at: https://github.com/submariner-io/submariner-operator/blob/v0.18.1/pkg/embeddedyamls/yamls.go
     says: a gateway is `active` or `passive`, and only the active one has connections, which should be `connected`
+  health_check:
+    is: latencyRTT
+    at: https://github.com/submariner-io/submariner/blob/v0.18.1/pkg/cableengine/syncer/syncer.go
+    says: only a connection with a health check has this field; any other VXLAN tunnel is always `connected`
   globalnet:
     is: 242.0.0.0/8
     at: https://github.com/submariner-io/submariner-operator/blob/v0.18.1/pkg/discovery/globalnet/config_map.go
     says: the default range of Globalnet, of which each cluster gets 65,536 addresses by default
 not_judged:
-- the cross-cluster trial was not run against the real program
-- whether a standby gateway takes over, and whether the status of a gateway is current
+- IPsec, WireGuard and Globalnet were not run
+- whether a standby gateway takes over
+- the route agents, and whether pods on other nodes than the gateway's reach the tunnel
+- the pods of Lighthouse and the rule that forwards `clusterset.local` to them, which only the trial uses

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterator
 from functools import partial
@@ -33,25 +34,36 @@ if TYPE_CHECKING:
 GATEWAYS = [f"kind:gateways.{GROUP}"]
 _ALL_GATEWAYS = ObjectRef.for_name("gateways of Submariner")
 GLOBALNET_RANGE = "242.0.0.0/8"
-STALE_AFTER = 3600.0
-"""Seconds. A gateway reports every 5 s; the margin is for clock skew, and for a list from earlier in the run."""
+STALE_AFTER = 20.0
+"""Seconds. A gateway reports every 5 s."""
 
 _check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=GATEWAYS)
 
 
-def _staleness(gateway: Object) -> str:
-    """Empty unless the gateway has stopped reporting. Only an active gateway deletes the objects of dead ones."""
+def _reported(gateway: Object) -> float:
     updated = annotations_of(gateway).get("update-timestamp", "")
-    is_stale = updated.isdecimal() and clock.wall().timestamp() - float(updated) > STALE_AFTER
-    return "it has not updated its status for more than an hour" if is_stale else ""
+    return float(updated) if updated.isdecimal() else math.inf
+
+
+def _stale(cluster: Cluster, gateways: list[Object]) -> set[str]:
+    """Returns the gateways that have stopped reporting; only an active gateway deletes their objects. A timestamp must
+    also stay the same, because the clocks may differ and the list may be from earlier in the run."""
+    old = {
+        (name_of(obj), _reported(obj)) for obj in gateways if clock.wall().timestamp() - _reported(obj) > STALE_AFTER
+    }
+    deadline = clock.Deadline(STALE_AFTER)
+    while old and not deadline.passed:
+        clock.pause(1)
+        old &= {(name_of(obj), _reported(obj)) for obj in cluster.resource(f"{GROUP}/v1", "Gateway").list()}
+    return {name for name, _ in old}
 
 
 def _without_namespace(gateway: Object) -> ObjectRef:
     return ObjectRef("Gateway", name_of(gateway), api_version=gateway.get("apiVersion", ""))
 
 
-def _with_status(gateways: list[Object], status: str) -> list[Object]:
-    return [obj for obj in gateways if value_at(obj, "status.haStatus") == status and not _staleness(obj)]
+def _with_status(gateways: list[Object], status: str, stale: set[str]) -> list[Object]:
+    return [obj for obj in gateways if value_at(obj, "status.haStatus") == status and name_of(obj) not in stale]
 
 
 @_check(
@@ -65,11 +77,13 @@ def _with_status(gateways: list[Object], status: str) -> list[Object]:
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
     gateways = cluster.snapshot.of_kind(GROUP, "Gateway")
     require(gateways or cluster.snapshot.of_kind(GROUP, "Submariner"), "Gateway")  # a broker needs none
+    stale = _stale(cluster, gateways)
     for gateway in gateways:
-        failure = _staleness(gateway) or redact_text(value_at(gateway, "status.statusFailure"))
+        failure = redact_text(value_at(gateway, "status.statusFailure"))
+        failure = "it has stopped updating its status" if name_of(gateway) in stale else failure
         state = failure or f"it is {value_at(gateway, 'status.haStatus')}"
         judge.that(not failure, _without_namespace(gateway), seen=state, code="gateway-failed")
-    active, passive = (len(_with_status(gateways, status)) for status in ("active", "passive"))
+    active, passive = (len(_with_status(gateways, status, stale)) for status in ("active", "passive"))
     code = {0: "no-active", 1: "no-standby"}.get(active, "several-active")
     judge.that(active == 1 and passive > 0, _ALL_GATEWAYS, seen=f"{active} active and {passive} passive", code=code)
 
@@ -88,9 +102,10 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
     require(clusters or gateways, "Cluster of Submariner")
     for obj in clusters:
         judge_mistakes(judge, obj, cluster_mistakes(obj, scope))
-    if gateways and not _with_status(gateways, "active"):
+    active = _with_status(gateways, "active", _stale(cluster, gateways))
+    if gateways and not active:
         judge.bad(_ALL_GATEWAYS, seen="none is active, so there is no tunnel", code="no-active")
-    for gateway in _with_status(gateways, "active")[:1]:
+    for gateway in active[:1]:
         namespace, status = gateway["metadata"]["namespace"], gateway["status"]
         members, endpoints = (
             {obj["spec"]["cluster_id"] for obj in scope.by_name(GROUP, kind, namespace).values()}
@@ -107,7 +122,10 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
             reason = redact_text(connection.get("statusMessage")) if peer in connections else absent
             subject = ObjectRef.for_name(f"connection to cluster {peer}")
             state = f"{connection['status']}: {reason}".removesuffix(": ")
-            judge.that(connection["status"] == "connected", subject, seen=state, code="not-connected")
+            if connection["status"] == "connected" and not connection.get("latencyRTT"):
+                judge.unsure(subject, "no health check tests it; set connectionHealthCheck.enabled in both clusters")
+            else:
+                judge.that(connection["status"] == "connected", subject, seen=state, code="not-connected")
 
 
 @resource_check(

@@ -73,13 +73,22 @@ class GoodCluster:
 
 
 @pytest.mark.parametrize("check", [submariner.check_gateways, submariner.check_connections])
-@pytest.mark.parametrize(("age", "verdict"), [(None, PASSED), (600, PASSED), (86_400, FAILED)])
-def test_gateways_that_stopped_reporting(check: Any, age: int | None, verdict: Verdict) -> None:
-    """When all gateways die, their objects still say active and connected."""
-    cluster = GoodCluster("submariner")
-    for gateway in cluster.of_kind("", "Gateway") if age else ():
-        gateway["metadata"]["annotations"] = {"update-timestamp": f"{clock.wall().timestamp() - (age or 0):.0f}"}
+@pytest.mark.parametrize(("age", "later_age", "verdict"), [(5, 5, PASSED), (7200, 7195, PASSED), (60, 60, FAILED)])
+@pytest.mark.usefixtures("leaps")
+def test_gateways_that_stopped_reporting(check: Any, age: int, later_age: int, verdict: Verdict) -> None:
+    """When all gateways die, their objects still say active and connected. A clock that is behind is no failure."""
+    cluster, later, now = GoodCluster("submariner"), GoodCluster("submariner"), clock.wall().timestamp()
+    for state, seconds in ((cluster, age), (later, later_age)):
+        for gateway in state.of_kind("", "Gateway"):
+            gateway["metadata"]["annotations"] = {"update-timestamp": f"{now - seconds:.0f}"}
+    vars(cluster)["resource"] = later.resource
     assert cluster.verdict(check) is verdict
+
+
+def test_a_tunnel_that_no_health_check_tests() -> None:
+    """Its status is connected, even if it carries no packet."""
+    cluster = GoodCluster("submariner", "latencyRTT: {last: 1ms}")
+    assert cluster.verdict(submariner.check_connections) is INCONCLUSIVE
 
 
 @pytest.mark.parametrize(("observed", "verdict"), [(3, PASSED), (2, INCONCLUSIVE)])
