@@ -52,13 +52,18 @@ assumed:
     is: [service.cilium.io/global, service.cilium.io/shared, service.cilium.io/affinity]
     at: https://github.com/cilium/cilium/blob/main/pkg/annotation/k8s.go
     says: the last two are ignored unless the first is true
+  global_namespace:
+    is: [clustermesh.cilium.io/global, clustermesh-default-global-namespace]
+    at: https://github.com/cilium/cilium/blob/v1.20.5/pkg/clustermesh/namespace/namespace.go
+    says: the annotation and its default; a cluster shares only the Services of its global namespaces
   deny_rules:
     is: [ingressDeny, egressDeny]
     at: https://docs.cilium.io/en/latest/security/policy/deny/
     says: take precedence over every rule that allows
 not_judged:
-- cluster mesh was not run, so it is supported for manifests and state only
-- layer 7 policies were not run, because the tests have no Envoy
+- cluster mesh has no trial, and ran without TLS and KVStoreMesh; whether an agent is connected to another cluster
+- in the evaluation of policies, pods of other clusters and `policy-default-local-cluster`
+- HTTP rules were not run, because the tests have no Envoy; an agent that lacks its Envoy shows that only in its log
 - the peers of a Hubble Relay that serves TLS
 - CiliumNodeConfig, Cilium's BGP resources, and settings that the linter does not know
 - host policies, and policy settings of single nodes or endpoints

@@ -123,7 +123,7 @@ def check_global_services(cluster: Cluster, judge: Judge) -> None:
     reads=["daemonsets.apps", "deployments.apps"],
 )
 def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Judge) -> None:
-    if (local := cluster_mesh.member_of(cluster_reader(cluster))) is None:
+    if (local := cluster_mesh.member_of(read_local := cluster_reader(cluster))) is None:
         raise NotEvaluated(f"there is no cluster-id in {settings.CONFIG_MAP}, so the cluster is in no mesh")
     declared = {name for net in federation_plan.networks if cluster.name in net.clusters for name in net.clusters}
     services, unseen, is_complete = {}, set(local.peers), not fleet.broken
@@ -134,15 +134,18 @@ def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Jud
                 continue
             if name in declared or other.name in local.peers or local.name in other.peers:
                 judge.add([cluster_mesh.compare_identities(local, other, name)])
-                services[name], unseen = read("", "Service"), unseen - {other.name}
+            if name in declared or other.name in local.peers:  # each direction has its own configuration
+                hidden, unseen = cluster_mesh.local_namespaces(read), unseen - {other.name}
+                services[name] = [obj for obj in read("", "Service") if obj["metadata"]["namespace"] not in hidden]
             else:
-                reason = "not known to be connected; if it is, list both under `networks` in the federation plan"
+                reason = "not known as a peer; if it is one, list both under `networks` in the federation plan"
                 judge.skip(f"cluster {name}", reason, about=ObjectRef.for_name(name, "Cluster"))
         except K8shaError as error:
             judge.unsure(f"cluster {name}", f"could not be read: {error}", about=ObjectRef.for_name(name, "Cluster"))
             is_complete = False
     if not (services or judge.findings):
         raise NotEvaluated("no other cluster of the run has a cluster-id")
+    judge.add(cluster_mesh.api_servers(read_local))
     for service in filter(cluster_mesh.is_global, cluster.resource("v1", "Service").list() if services else ()):
         judge.add([cluster_mesh.compare_service(service, services, complete=is_complete and not unseen)])
 

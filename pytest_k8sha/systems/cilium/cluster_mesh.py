@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, Finding, ObjectRef, annotations_of, lint_rule, redact_text, value_at
+from pytest_k8sha.clusters.kube.objects import annotations_of, name_of, value_at
+from pytest_k8sha.extension import FieldPath, Finding, ObjectRef, lint_rule, redact_text
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
@@ -23,6 +24,7 @@ ALIASES = {
 }
 ALLOWED = {GLOBAL: ("true", "false"), SHARED: ("true", "false"), AFFINITY: ("local", "remote", "none")}
 SYNC_SLICES = "service.cilium.io/global-sync-endpoint-slices"
+GLOBAL_NAMESPACE = "clustermesh.cilium.io/global"
 PEER_DOMAIN = ".mesh.cilium.io"
 
 
@@ -78,8 +80,28 @@ class Member:
     peers: frozenset[str]
 
 
+def _settings(read: Reader) -> dict[str, str]:
+    return next((obj.get("data") or {} for obj in read("", "ConfigMap", CONFIG_MAP)), {})
+
+
+def local_namespaces(read: Reader) -> set[str]:
+    """Returns the namespaces whose Services and pods the other clusters do not see."""
+    default = _settings(read).get("clustermesh-default-global-namespace", "true")
+    values = {name_of(obj): annotations_of(obj).get(GLOBAL_NAMESPACE, default) for obj in read("", "Namespace")}
+    return {name for name, value in values.items() if value.lower() != "true"}
+
+
+def api_servers(read: Reader) -> Iterator[Finding]:
+    """The other clusters keep the last addresses that they have read, so requests fail only after pods change."""
+    for server in read("apps", "Deployment", "clustermesh-apiserver"):
+        if not value_at(server, "status.readyReplicas"):
+            observation = "it has no ready replica, so the other clusters do not learn of new or deleted pods here"
+            remedy = "run at least one replica, and read the events and the logs of its pods"
+            yield Finding.failed(server, observation, remedy=remedy, code="api-server-down")
+
+
 def member_of(read: Reader) -> Member | None:
-    data = next((obj.get("data") or {} for obj in read("", "ConfigMap", CONFIG_MAP)), {})
+    data = _settings(read)
     if data.get("cluster-id", "0") in {"", "0"}:
         return None
     workloads = [*read("apps", "DaemonSet", "cilium"), *read("apps", "Deployment", "clustermesh-apiserver")]
@@ -122,6 +144,7 @@ def compare_service(service: Object, remote: Mapping[str, Sequence[Object]], *, 
         return Finding.skipped(service, "no cluster of this run shares it, but the mesh has others")
     observation = "no connected cluster shares a global Service of this name, so requests cannot move there"
     remedy = f'create the Service in the same namespace there, with {GLOBAL}: "true" and without {SHARED}: "false"'
+    remedy += f'; if that namespace is not global, annotate it with {GLOBAL_NAMESPACE}: "true"'
     return Finding.failed(service, observation, remedy=remedy, code="not-shared")
 
 

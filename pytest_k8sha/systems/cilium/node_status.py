@@ -40,6 +40,10 @@ def node_problems(scope: Scope, now: datetime) -> Iterator[tuple[str, list[Probl
         if node_agents and not any(map(is_ready, node_agents)) and _is_settled(node_agents[0], now):
             remedy = f"read the log of pod {_key(node_agents[0])}"
             problems.append(Problem("its agent is not ready", "agent-not-ready", remedy=remedy))
+        for proxy in (p for p in pods[node] if labels_of(p).get("k8s-app") == "cilium-envoy"):
+            if not is_ready(proxy) and _is_settled(proxy, now):
+                message = "its Envoy is not ready, so policies with HTTP rules do not take effect"
+                problems.append(Problem(message, "envoy-not-ready", remedy=f"read the log of pod {_key(proxy)}"))
         if error := value_at(cilium_nodes.get(node), "status.ipam.operator-status.error"):
             remedy = "add a range to the pool of pod addresses, and do not change the existing ones"
             message = f"the operator cannot give it addresses: {redact_text(error)}"

@@ -49,6 +49,7 @@ SETTINGS = (
     "enable-l7-proxy",
     "policy-cidr-match-mode",
     "cluster-name",
+    "cluster-id",
     "labels",
     "label-prefix-file",
 )
@@ -81,6 +82,8 @@ class Cilium(NetworkPlugin):
         self._view, self._settings = view, settings or {}
         if settings is None:
             self.assumption = "no ConfigMap cilium-config was found, so the default enforcement mode is assumed"
+        elif settings.get("cluster-id", "0") != "0":
+            self.assumption = "the cluster has an ID for a mesh; pods of other clusters are not considered as clients"
         custom = [entry.removeprefix("k8s:") for entry in self._settings.get("labels", "").split()]
         kept = [entry for entry in custom if not entry.startswith("!")]
         self._keeps_only_listed = bool(kept)

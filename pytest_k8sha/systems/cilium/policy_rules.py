@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
@@ -84,6 +84,14 @@ def _rule_rejections(field: str, rule: Object, at: FieldPath) -> Iterator[Findin
         if layer7.get("http") and any(port.get("protocol") != "TCP" for port in ports):
             message = "HTTP rules need the protocol TCP"
             yield _invalid("http-without-tcp", location / "ports", message, "set protocol: TCP")
+        numbers = [port.get("port") or "0" for port in ports]
+        is_range = any(port.get("endPort") for port in ports)
+        if (any(layer7.values()) and "0" in numbers) or (layer7.get("dns") and (is_range or not ports)):
+            message = "layer 7 rules cannot have the port 0, and DNS rules need single ports"
+            yield _invalid("layer-7-without-port", location, message, 'list each port, as in ports: [{port: "53"}]')
+        if layer7.get("dns") and layer7.get("http"):
+            message = "one entry of toPorts cannot combine DNS and HTTP rules"
+            yield _invalid("combined-fields", location / "rules", message, "write a separate entry for each")
         if layer7.get("dns") and field == "ingress":
             message = "DNS rules apply only to egress"
             yield _invalid("dns-on-ingress", location / "rules", message, "move them to egress")
@@ -151,11 +159,9 @@ def _proxy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
         if any(entry.get("rules") for entry in rule.get("toPorts") or ()) and _is_proxy_off(scope):
             message = "it has layer 7 rules, but enable-l7-proxy is false in cilium-config"
             yield _invalid("proxy-off", at / "toPorts", message, "remove these rules, or enable the proxy")
-        if rule.get("toFQDNs") and not _has_dns_rule(scope):
-            where = "" if is_cluster(scope) else " of these manifests"
-            message = (
-                f"toFQDNs matches only names that Cilium's DNS proxy has seen, and no policy{where} has a DNS rule"
-            )
+        if rule.get("toFQDNs") and not _has_dns_rule(policy, scope):
+            message = "toFQDNs matches only names that Cilium's DNS proxy has seen, and its pods have no DNS rule"
+            message += "" if is_cluster(scope) else " in these manifests"
             remedy = 'allow egress to the DNS server on port 53 with rules: {dns: [{matchPattern: "*"}]}'
             yield UNUSED_POLICY.failed("no-dns-rule", at / "toFQDNs", message, remedy)
 
@@ -165,6 +171,17 @@ def _is_proxy_off(scope: Scope) -> bool:
     return bool(settings) and not any(each.is_on("enable-l7-proxy", default=True) for each in settings)
 
 
-def _has_dns_rule(scope: Scope) -> bool:
-    rules = (rule for kind in KINDS for policy in scope.objects("cilium.io", kind) for _, rule, _ in _rules(policy))
-    return any(value_at(entry, "rules.dns") for rule in rules for entry in rule.get("toPorts") or ())
+def _has_dns_rule(policy: Object, scope: Scope) -> bool:
+    """Whether a policy with a DNS rule may select one of the policy's pods. If it has none, any such policy counts."""
+    pods = [pod for pod in scope.pods if _may_select(policy, pod.namespace, pod.labels)]
+    for other in (other for kind in KINDS for other in scope.objects("cilium.io", kind)):
+        has_rule = any(value_at(e, "rules.dns") for _, rule, _ in _rules(other) for e in rule.get("toPorts") or ())
+        if has_rule and (not pods or any(_may_select(other, pod.namespace, pod.labels) for pod in pods)):
+            return True
+    return False
+
+
+def _may_select(policy: Object, namespace: str, labels: Mapping[str, str]) -> bool:
+    selectors = [_on_pod_labels(spec.get("endpointSelector") or {}) for spec, _ in _specs(policy)]
+    is_in_scope = policy["kind"] == KINDS[1] or policy["metadata"].get("namespace", "") == namespace
+    return is_in_scope and any(selector is None or selects(selector, labels) for selector in selectors)

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import json
 from datetime import UTC, datetime
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube.execute import Executed
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 from pytest_k8sha.rules.address_ranges import manifest_reader, memberships_of, ranges_of
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.systems.calico import checks as calico
+from pytest_k8sha.systems.cilium import checks as cilium
 from pytest_k8sha.systems.cilium import cluster_mesh, node_status, policy_rules
 from pytest_k8sha.systems.cilium.cluster_mesh import AFFINITY, GLOBAL, SHARED, Member
 from pytest_k8sha.systems.cilium.flow_relays import connected_nodes
@@ -40,6 +45,12 @@ def pod(name: str, created: str = OLD, *, ready: bool = True, agent: bool = Fals
     return obj("Pod", name, created, labels, spec={"nodeName": "a", "hostNetwork": agent}, status=status)
 
 
+def envoy(created: str = OLD, *, ready: bool = True) -> Object:
+    result = pod("envoy", created, ready=ready, agent=True)
+    result["metadata"]["labels"] = {"k8s-app": "cilium-envoy"}
+    return result
+
+
 def endpoint(name: str, state: str = "ready") -> Object:
     return obj("CiliumEndpoint", name, status={"state": state})
 
@@ -49,6 +60,8 @@ def endpoint(name: str, state: str = "ready") -> Object:
     [
         ([pod("agent", agent=True), pod("web"), endpoint("web", "regenerating")], []),
         ([pod("agent", agent=True, ready=False)], ["agent-not-ready"]),
+        ([pod("agent", agent=True), envoy(), envoy(NEW, ready=False)], []),
+        ([pod("agent", agent=True), envoy(ready=False)], ["envoy-not-ready"]),
         ([pod("agent", NEW, agent=True, ready=False)], []),
         ([pod("agent", agent=True), pod("web"), endpoint("other")], ["unmanaged-pods"]),
         ([pod("agent", agent=True), pod("web", NEW), endpoint("other")], []),
@@ -116,6 +129,43 @@ def test_the_identities_of_two_clusters() -> None:
     others = [("west", "2", "255"), ("west", "1", "255"), ("east", "2", "255"), ("west", "2", "511")]
     codes = [cluster_mesh.compare_identities(east, Member(*other, frozenset()), "b").code for other in others]
     assert codes == ["", "same-id", "same-name", "limits-differ"]
+
+
+@pytest.mark.parametrize(
+    ("default", "annotation", "is_local"),
+    [(None, None, False), (None, "false", True), ("false", None, True), ("false", "True", False)],
+)
+def test_a_namespace_that_the_mesh_does_not_see(default: str | None, annotation: str | None, is_local: bool) -> None:
+    data = {"clustermesh-default-global-namespace": default} if default else {}
+    namespace = obj("Namespace", "shop")
+    namespace["metadata"]["annotations"] = {cluster_mesh.GLOBAL_NAMESPACE: annotation} if annotation else {}
+    read = manifest_reader(listed(obj("ConfigMap", "cilium-config", data=data), namespace))
+    assert ("shop" in cluster_mesh.local_namespaces(read)) is is_local
+
+
+@pytest.mark.parametrize(("status", "codes"), [({"readyReplicas": 1}, []), ({"replicas": 1}, ["api-server-down"])])
+def test_the_api_server_of_the_mesh(status: Object, codes: list[str]) -> None:
+    read = manifest_reader(listed(obj("Deployment", "clustermesh-apiserver", status=status)))
+    assert [finding.code for finding in cluster_mesh.api_servers(read)] == codes
+
+
+@pytest.mark.parametrize(("peer_of_east", "verdict"), [("west", "passed"), ("north", "not evaluated")])
+def test_each_direction_of_a_mesh_has_its_own_peers(
+    monkeypatch: pytest.MonkeyPatch, peer_of_east: str, verdict: str
+) -> None:
+    """West connects to east in both cases, which does not let the Service of east fail over."""
+
+    def member(name: str, number: str, peer: str) -> Any:
+        aliases = {"template": {"spec": {"hostAliases": [{"hostnames": [f"{peer}.mesh.cilium.io"]}]}}}
+        settings = obj("ConfigMap", "cilium-config", data={"cluster-name": name, "cluster-id": number})
+        objects = listed(settings, obj("DaemonSet", "cilium", spec=aliases), service(is_global="true"))
+        services = SimpleNamespace(list=lambda: objects("", "Service"))
+        return SimpleNamespace(name=name, read=manifest_reader(objects), resource=lambda *_: services)
+
+    monkeypatch.setattr(cilium, "cluster_reader", lambda cluster: cluster.read)
+    fleet = Fleet({"east": member("east", "1", peer_of_east), "west": member("west", "2", "east")}, {}, {})
+    cilium.check_mesh(cluster=fleet["east"], fleet=fleet, federation_plan=Plan(), judge=(judge := Judge()))
+    assert [finding.verdict for finding in judge.findings] == ["passed", verdict]
 
 
 def ranges(*objects: Object) -> list[tuple[str, str]]:

@@ -38,6 +38,13 @@ def setting(*lines: str) -> tuple[str, str]:
     return "  cluster-name: east\n", "".join(f"  {line}\n" for line in (*lines, "cluster-name: east"))
 
 
+def dns_rule_of(namespace: str, app: str) -> tuple[str, str]:
+    """Moves the DNS rule to a second policy."""
+    head = f"apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {{name: dns, namespace: {namespace}}}"
+    spec = f"spec:\n  endpointSelector: {{matchLabels: {{app: {app}}}}}\n  egress:"
+    return "example.com}]\n", f"example.com}}]\n---\n{head}\n{spec}\n"
+
+
 DIRECT, BBR = 'auto-direct-node-routes: "true"', ('enable-bbr: "true"', 'enable-bandwidth-manager: "true"')
 
 # The findings, separated by semicolons; pairs of old and new text.
@@ -83,6 +90,13 @@ CILIUM = [
     ("LNT-052 warning selects-no-pod", '"k8s:app": orders', '"k8s:app": order'),
     ("", '"k8s:app": orders', '"reserved:init": ""'),
     ("LNT-052 warning no-dns-rule", ', rules: {dns: [{matchPattern: "*"}]}', ""),
+    ("", *dns_rule_of("shop", "orders")),
+    ("LNT-052 warning no-dns-rule", *dns_rule_of("bank", "orders")),
+    ("LNT-052 warning no-dns-rule; LNT-052 warning selects-no-pod", *dns_rule_of("shop", "web")),
+    ("LNT-051 error layer-7-without-port", 'ports: [{port: "53"}], ', ""),
+    ("LNT-051 error layer-7-without-port", '"53"', '"53", endPort: 54'),
+    ("LNT-051 error layer-7-without-port", 'port: "80"', 'port: "0"'),
+    ("LNT-051 error combined-fields", '"53"}], rules: {', '"53", protocol: TCP}], rules: {http: [{}], '),
     ("LNT-053 error invalid-cluster-id", '"1"', '"256"'),
     ("", '"1"', '"256"', *setting('max-connected-clusters: "511"')),
     ("LNT-053 error default-cluster-name", "name: east", "name: default"),

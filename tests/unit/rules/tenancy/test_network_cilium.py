@@ -136,3 +136,9 @@ def test_layer_7_rules_need_the_proxy(enabled: str, expected: str) -> None:
     dns = "{toPorts: [{ports: [{port: '53'}], rules: {dns: [{matchPattern: '*'}]}}]}"
     settings = config_map("kube-system/cilium-config", {"enable-l7-proxy": enabled})
     assert answer(policy(f"ingress: [{{}}], egress: [{dns}]"), settings) == expected
+
+
+@pytest.mark.parametrize(("cluster_id", "is_named"), [("0", False), ("2", True)])
+def test_the_result_names_the_clients_in_other_clusters_as_left_out(cluster_id: str, is_named: bool) -> None:
+    result = connections(policy("ingress: [{}]"), config_map("kube-system/cilium-config", {"cluster-id": cluster_id}))
+    assert ("the settings of Cilium" in result.not_evaluated()) is is_named
