@@ -72,6 +72,8 @@ RUN set -e; mkdir -p $PGHOME /etc/pam.d /var/log/pgbouncer /run/pgbouncer; ln -s
   sed -i -e 's/bg_mon,//' -e 's/pg_auth_mon,//' /scripts/configure_spilo.py; \
   sed -i '/pg_auth_mon/d' /scripts/post_init.sh; sed -i '/timescaledb/d' /scripts/spilo_commons.py; \
   sed -i -E '/^(auth_dbname|max_prepared_statements)/d' /etc/pgbouncer/pgbouncer.ini.tmpl; \
+  sed -i 's/^server_login_retry.*/server_login_retry = 1\nserver_connect_timeout = 3\nserver_lifetime = 10/' \
+    /etc/pgbouncer/pgbouncer.ini.tmpl; \
   printf '#!/bin/sh\ncat > "/dumps/$(basename "$4")"\n' > /usr/bin/aws; chmod 755 /usr/bin/aws
 WORKDIR /home/postgres
 CMD [ -z "$CONNECTION_POOLER_PORT" ] || exec sh /entrypoint.sh; [ -z "$LOGICAL_BACKUP_PROVIDER" ] || exec /dump.sh; \
@@ -80,7 +82,8 @@ CMD [ -z "$CONNECTION_POOLER_PORT" ] || exec sh /entrypoint.sh; [ -z "$LOGICAL_B
 """One image for the servers, the pool and the backup job, since each node gets a copy.
 
 Without ``SPILO_PROVIDER``, Spilo would ask a cloud's metadata service. It loses what Debian does not have: bg_mon,
-pg_auth_mon, TimescaleDB, pgqd, and two settings of a newer PgBouncer. ``aws`` writes a dump to a folder."""
+pg_auth_mon, TimescaleDB, pgqd, and two settings of a newer PgBouncer. PgBouncer has the settings of our remedy.
+``aws`` writes a dump to a folder."""
 
 
 def files_of(program: str) -> Path:

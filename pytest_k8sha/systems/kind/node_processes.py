@@ -67,12 +67,16 @@ class NodeProcesses:
             self._engine.execute(node, "kill", "-CONT", *pids, check=False)
 
     def is_frozen(self, node: str, container: str) -> bool:
-        """Whether the container has processes, and all of them are stopped."""
+        """Whether the container's first process and its descendants are stopped. Exec probes start other processes."""
         pids = self._pids(node, container)
         if not pids:
             return False
-        states = self._engine.execute(node, "ps", "-o", "stat=", "-p", ",".join(pids), check=False).stdout.split()
-        return bool(states) and all(state.startswith("T") for state in states)
+        command = "ps", "-o", "pid=,ppid=,stat=", "--sort=start_time,pid", "-p", ",".join(pids)
+        states: dict[str, str] = {}
+        for pid, parent, state in map(str.split, self._engine.execute(node, *command, check=False).stdout.splitlines()):
+            if not states or parent in states:
+                states[pid] = state
+        return bool(states) and all(state.startswith("T") for state in states.values())
 
     def thaw_all(self, node: str) -> None:
         """Resumes every stopped process of the node; running processes are unaffected."""
