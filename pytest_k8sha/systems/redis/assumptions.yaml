@@ -66,6 +66,5 @@ assumed:
 not_judged:
 - whether the application really sends WAIT, and whether its client follows a failover
 - the status of the objects of OpsTree's operator; its RedisCluster and `spec.sentinel` of a RedisReplication have not run
-- under that operator, only a partition with its defaults and a drain have tests
 - Redis Enterprise, KeyDB, Dragonfly, and servers that listen only on a Unix socket
 - append-only files as backups, and an archive with the RDB files of several shards

@@ -32,5 +32,4 @@ assumed:
     says: the operator sets it to the value in `spec.patroni`, also after `patronictl edit-config`
 not_judged:
 - the status of the object postgresql, and operators with labels of their own
-- a partition with synchronous replication or through the pool has no test
 - backups with WAL-G, clones and standby clusters
