@@ -6,8 +6,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, name_of, value_at
-from pytest_k8sha.extension import FieldPath, Finding, ObjectRef, lint_rule, redact_text
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    ObjectRef,
+    annotations_of,
+    lint_rule,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps

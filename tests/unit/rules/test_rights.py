@@ -17,6 +17,7 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.spec import PersonaOrder
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.guard import CONNECTING, Target
+from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import SUITES, Catalogue
 from pytest_k8sha.rules.check_index import function_of
@@ -60,8 +61,7 @@ def allows(suite: str, group: str | None, resource: str) -> bool:
 
 
 def plural(kind: str) -> str:
-    word = kind.lower()
-    return word.removesuffix("y") + "ies" if word.endswith("y") else word + ("es" if word.endswith("s") else "s")
+    return plural_of(kind).lower()
 
 
 @cache
