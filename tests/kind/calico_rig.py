@@ -7,14 +7,13 @@ release: the manifest ``calico-typha.yaml``, and ``filesystem``, the start scrip
 from __future__ import annotations
 
 import copy
-import hashlib
-import shutil
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from pytest_k8sha.systems.kind.engine import Engine
+from tests.kind import program_images
 from tests.third_party import documents, program
 
 PROGRAMS = {
@@ -50,30 +49,14 @@ def _files() -> Path:
     return folder
 
 
-def _image_name() -> str:
-    content = [DOCKERFILE, *(program(name).stat().st_mtime_ns for name in PROGRAMS)]
-    return f"localhost/k8sha/calico:{hashlib.sha256(repr(content).encode()).hexdigest()[:10]}"
-
-
 def image(engine: Engine, folder: Path) -> str:
-    """Returns the name of one image for all containers. Builds it if the programs have changed."""
-    name, files, root = _image_name(), _files(), folder / "root"
-    if not engine.has_image(name):
-        shutil.copytree(files / "filesystem" / "etc", root / "etc")
-        shutil.copytree(files / "filesystem" / "sbin", root / "usr" / "sbin")
-        for source, target in PROGRAMS.items():
-            (root / target).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(program(source), root / target)
-        base = "rig/bookworm:latest" if engine.has_image("rig/bookworm:latest") else "debian:bookworm-slim"
-        (folder / "Dockerfile").write_text(DOCKERFILE.format(base=base))
-        try:
-            engine.run("build", "--network=host", "-t", name, str(folder), timeout=900)
-        finally:
-            shutil.rmtree(root)
-    return name
+    """Returns the name of one image for all containers."""
+    files = {"root/etc": _files() / "filesystem/etc", "root/usr/sbin": _files() / "filesystem/sbin"}
+    files |= {f"root/{target}": program(source) for source, target in PROGRAMS.items()}
+    return program_images.build(engine, folder, "calico", DOCKERFILE.format(base=program_images.debian(engine)), files)
 
 
-def objects() -> list[dict[str, Any]]:
+def objects(image: str) -> list[dict[str, Any]]:
     """Returns Calico's manifest with two replicas of Typha, and without BGP, eBPF and calico-kube-controllers."""
     items = copy.deepcopy(documents(_files() / "calico-typha.yaml"))
     items = [obj for obj in items if obj["metadata"]["name"] != "calico-kube-controllers"]
@@ -84,7 +67,7 @@ def objects() -> list[dict[str, Any]]:
     agent_pod, typha_pod = (obj["spec"]["template"]["spec"] for obj in (agents, typha))
     agent_pod["initContainers"] = [each for each in agent_pod["initContainers"] if each["name"] == "install-cni"]
     for container in (*agent_pod["initContainers"], *agent_pod["containers"], *typha_pod["containers"]):
-        container["image"] = _image_name()
+        container["image"] = image
     (agent,), (server,) = agent_pod["containers"], typha_pod["containers"]
     agent["env"] = [variable for variable in agent["env"] if variable["name"] not in AGENT_VARIABLES]
     agent["env"] += [{"name": name, "value": value} for name, value in AGENT_VARIABLES.items()]

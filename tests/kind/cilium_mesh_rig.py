@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
-import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -12,7 +10,7 @@ from typing import Any
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.systems.kind.engine import Engine
-from tests.kind import cilium_rig, plugin_rig
+from tests.kind import cilium_rig, plugin_rig, program_images
 from tests.kind.kind_clusters import Images
 from tests.third_party import program
 
@@ -27,20 +25,9 @@ IDS = {"east": 1, "west": 2}
 
 
 def image(engine: Engine, folder: Path) -> str:
-    """Returns the name of one image for Cilium and the probes. Builds it if the programs have changed."""
-    sizes = [program(name).stat().st_size for name in PROGRAMS]
-    dockerfile = DOCKERFILE.format(base=cilium_rig.image())
-    name = f"localhost/k8sha/cilium-mesh:{hashlib.sha256(repr([dockerfile, sizes]).encode()).hexdigest()[:10]}"
-    if not engine.has_image(name):
-        (folder / "bin").mkdir()
-        for file in PROGRAMS:
-            shutil.copy(program(file), folder / "bin")
-        (folder / "Dockerfile").write_text(dockerfile)
-        try:
-            engine.run("build", "--network=host", "-t", name, str(folder), timeout=900)
-        finally:
-            shutil.rmtree(folder / "bin")
-    return name
+    """Returns the name of one image for Cilium and the probes."""
+    files = {f"bin/{name}": program(name) for name in PROGRAMS}
+    return program_images.build(engine, folder, "cilium-mesh", DOCKERFILE.format(base=cilium_rig.image()), files)
 
 
 def objects(image: str, alias: str, peers: dict[str, str]) -> list[dict[str, Any]]:
@@ -57,6 +44,7 @@ def objects(image: str, alias: str, peers: dict[str, str]) -> list[dict[str, Any
         "clustermesh-sync-timeout": "10s",
         "enable-hubble": "false",
         "enable-l7-proxy": "true",
+        "external-envoy-proxy": "true",
         "identity-management-mode": "agent",
     }
     operator["spec"]["replicas"], pod = 1, agents["spec"]["template"]["spec"]

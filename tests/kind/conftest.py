@@ -90,7 +90,8 @@ def cilium_name(images: Images, tmp_path_factory: pytest.TempPathFactory) -> Ite
 def calico_name(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The name of a kind cluster whose network plugin is Calico."""
     folder = tmp_path_factory.mktemp("calico")
-    with plugin_rig.running("calico", folder, images, calico_rig.image(engine, folder), calico_rig.objects()) as name:
+    image = calico_rig.image(engine, folder)
+    with plugin_rig.running("calico", folder, images, image, calico_rig.objects(image)) as name:
         yield name
 
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
-import shutil
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -23,6 +21,7 @@ from pytest_k8sha.suites.tenancy import mesh_access
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
 from tests.integration.commands import Home
+from tests.kind import program_images
 
 Trial = Callable[[Testbed, Judge], None]
 Comparison = tuple[str, bool | None, bool]
@@ -48,20 +47,9 @@ ENTRYPOINT {entrypoint}
 def image(engine: Engine, folder: Path, mesh: str, files: Mapping[str, Path | str], entrypoint: Sequence[str]) -> str:
     """Returns the name of one image for a control plane, its proxies and the probes. ``files`` are programs or texts,
     by their path in the image. Builds it if they have changed."""
-    sizes = {path: file if isinstance(file, str) else file.stat().st_size for path, file in files.items()}
-    digest = hashlib.sha256(repr([DOCKERFILE, entrypoint, sizes]).encode()).hexdigest()
-    name = f"localhost/k8sha/{mesh}:v{digest[:10]}"  # a chart must not read the tag as a number
-    if not engine.has_image(name):
-        for path, file in files.items():
-            (target := folder / "root" / path).parent.mkdir(parents=True, exist_ok=True)
-            target.write_text(file) if isinstance(file, str) else shutil.copy(file, target)
-        base = "rig/bookworm:latest" if engine.has_image("rig/bookworm:latest") else "debian:bookworm-slim"
-        (folder / "Dockerfile").write_text(DOCKERFILE.format(base=base, entrypoint=json.dumps(entrypoint)))
-        try:
-            engine.run("build", "--network=host", "-t", name, str(folder), timeout=900)
-        finally:
-            shutil.rmtree(folder / "root")
-    return name
+    dockerfile = DOCKERFILE.format(base=program_images.debian(engine), entrypoint=json.dumps(entrypoint))
+    context = {f"root/{path}": file for path, file in files.items()}
+    return program_images.build(engine, folder, mesh, dockerfile, context)
 
 
 def run(folder: Path, check: str, orders: Mapping[Cluster, str], *options: str) -> list[dict[str, Any]]:

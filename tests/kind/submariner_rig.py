@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import base64
 import copy
-import hashlib
 import json
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -24,7 +22,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.options import KindOptions
-from tests.kind import kind_clusters, plugin_rig
+from tests.kind import kind_clusters, plugin_rig, program_images
 from tests.third_party import documents, program
 
 NAMESPACE, BROKER = "submariner-operator", "submariner-k8s-broker"
@@ -61,22 +59,11 @@ def _files() -> Path:
 
 
 def image(engine: Engine, folder: Path) -> str:
-    """Returns the name of one image for all containers and the probes. Builds it if the programs have changed."""
-    content = [DOCKERFILE, SCRIPTS, *(program(name).stat().st_size for name in PROGRAMS)]
-    name, files = f"localhost/k8sha/submariner:{hashlib.sha256(repr(content).encode()).hexdigest()[:10]}", _files()
-    if not engine.has_image(name):
-        shutil.copytree(files / "scripts", folder / "bin")
-        for file in PROGRAMS:
-            shutil.copy(program(file), folder / "bin")
-        for file, text in SCRIPTS.items():
-            (folder / "bin" / file).write_text(f"#!/bin/sh\n{text}\n")
-        base = "rig/bookworm:latest" if engine.has_image("rig/bookworm:latest") else "debian:bookworm-slim"
-        (folder / "Dockerfile").write_text(DOCKERFILE.format(base=base))
-        try:
-            engine.run("build", "--network=host", "-t", name, str(folder), timeout=900)
-        finally:
-            shutil.rmtree(folder / "bin")
-    return name
+    """Returns the name of one image for all containers and the probes."""
+    files = {"bin": _files() / "scripts", **{f"bin/{name}": program(name) for name in PROGRAMS}}
+    scripts = {f"bin/{name}": f"#!/bin/sh\n{text}\n" for name, text in SCRIPTS.items()}
+    dockerfile = DOCKERFILE.format(base=program_images.debian(engine))
+    return program_images.build(engine, folder, "submariner", dockerfile, files | scripts)
 
 
 def configuration(folder: Path, number: int, nodes: int) -> Path:
