@@ -240,6 +240,22 @@ def test_a_name_needs_a_dns_rule_for_the_same_pod(engine: Engine, images: Images
                 assert policy_codes(west) == []
 
 
+def test_an_http_rule_without_envoy_leaves_the_pod_open_and_is_reported(pair: Pair, caller: Caller) -> None:
+    _, west = pair
+
+    def node_codes() -> list[str]:
+        checks.check_nodes(west.service.cluster, judge := Judge())
+        return detection.codes(judge)
+
+    only_posts = "ingress: [{toPorts: [{ports: [{port: '81', protocol: TCP}], rules: {http: [{method: POST}]}}]}]"
+    await_server(west.caller(), "server-west")
+    assert "no-envoy" not in node_codes()
+    with applied(west, policy_of(west, "server", only_posts)):
+        eventually(lambda: "no-envoy" in node_codes(), timeout=150, interval=2)
+        assert evaluated(west)[0] is False
+        assert {reply.server for _ in range(10) for reply in west.caller().send()} == {"server-west"}
+
+
 @pytest.mark.parametrize(
     "entry",
     [

@@ -56,6 +56,10 @@ assumed:
     is: [clustermesh.cilium.io/global, clustermesh-default-global-namespace]
     at: https://github.com/cilium/cilium/blob/v1.20.5/pkg/clustermesh/namespace/namespace.go
     says: the annotation and its default; a cluster shares only the Services of its global namespaces
+  external_envoy:
+    is: [external-envoy-proxy, cilium-envoy]
+    at: https://github.com/cilium/cilium/blob/v1.20.5/pkg/envoy/cell.go
+    says: with this setting the agent starts no Envoy, and needs the pod of the DaemonSet on its node
   deny_rules:
     is: [ingressDeny, egressDeny]
     at: https://docs.cilium.io/en/latest/security/policy/deny/
@@ -63,7 +67,7 @@ assumed:
 not_judged:
 - cluster mesh has no trial, and ran without TLS and KVStoreMesh; whether an agent is connected to another cluster
 - in the evaluation of policies, pods of other clusters and `policy-default-local-cluster`
-- HTTP rules were not run, because the tests have no Envoy; an agent that lacks its Envoy shows that only in its log
+- HTTP rules were not run, because the tests have no Envoy; an agent whose image lacks the embedded Envoy shows that only in its log
 - the peers of a Hubble Relay that serves TLS
 - CiliumNodeConfig, Cilium's BGP resources, and settings that the linter does not know
 - host policies, and policy settings of single nodes or endpoints

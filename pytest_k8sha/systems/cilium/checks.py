@@ -57,7 +57,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("cilium-node-unhealthy", "broken", "Cilium does not serve every pod on {object}")],
 )
 def check_nodes(cluster: Cluster, judge: Judge) -> None:
-    scope = ClusterScope(cluster, {"CiliumEndpoint", "CiliumNode", "Pod"})
+    scope = ClusterScope(cluster, {"CiliumEndpoint", "CiliumNode", "Pod", *policy_rules.KINDS}, settings.CONFIG_MAP)
     nodes = dict(node_status.node_problems(scope, clock.wall()))
     require(nodes, "CiliumNode")
     pods = scope.objects("", "Pod")
@@ -91,7 +91,7 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {*policy_rules.KINDS, "Pod"}, settings.CONFIG_MAP)
-    policies = [policy for kind in policy_rules.KINDS for policy in scope.objects("cilium.io", kind)]
+    policies = policy_rules.policies_in(scope)
     require(policies, " or ".join(policy_rules.KINDS))
     for policy in policies:
         judge_object(judge, policy, scope, policy_rules.policy_mistakes, also=[UNUSED_POLICY])

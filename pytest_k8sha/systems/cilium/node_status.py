@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from pytest_k8sha.clusters.kube.objects import is_ready, is_serving
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.extension import Object, Problem, Scope, labels_of, name_of, redact_text, value_at
+from pytest_k8sha.systems.cilium import policy_rules, settings
 
 GRACE = timedelta(minutes=2)
 """The age below which a pod or an endpoint may still be starting."""
@@ -25,6 +26,12 @@ def is_agent(pod: Object) -> bool:
     return labels_of(pod).get("k8s-app") == "cilium"
 
 
+def _needs_envoy_pods(scope: Scope) -> bool:
+    configured = (settings.settings_in(config_map, scope) for config_map in settings.config_maps(scope))
+    is_external = any(s.is_on("external-envoy-proxy") and s.is_on("enable-l7-proxy", default=True) for s in configured)
+    return is_external and any(policy_rules.has_rules_for("http", p) for p in policy_rules.policies_in(scope))
+
+
 def node_problems(scope: Scope, now: datetime) -> Iterator[tuple[str, list[Problem]]]:
     """Yields each node that has a CiliumNode or an agent. A node that is not ready is left to other checks, unless
     its agent may be the cause."""
@@ -34,16 +41,15 @@ def node_problems(scope: Scope, now: datetime) -> Iterator[tuple[str, list[Probl
         pods[pod["spec"].get("nodeName", "")].append(pod)
     cilium_nodes = scope.by_name("cilium.io", "CiliumNode")
     agents = {node: [p for p in on_node if is_agent(p)] for node, on_node in pods.items()}
+    needs_envoy = _needs_envoy_pods(scope)
     for node in sorted({*cilium_nodes, *(node for node in agents if node and agents[node])}):
         problems = []
         node_agents = agents.get(node)
         if node_agents and not any(map(is_ready, node_agents)) and _is_settled(node_agents[0], now):
             remedy = f"read the log of pod {_key(node_agents[0])}"
             problems.append(Problem("its agent is not ready", "agent-not-ready", remedy=remedy))
-        for proxy in (p for p in pods[node] if labels_of(p).get("k8s-app") == "cilium-envoy"):
-            if not is_ready(proxy) and _is_settled(proxy, now):
-                message = "its Envoy is not ready, so policies with HTTP rules do not take effect"
-                problems.append(Problem(message, "envoy-not-ready", remedy=f"read the log of pod {_key(proxy)}"))
+        is_expected = needs_envoy and any(_is_settled(agent, now) for agent in node_agents or ())
+        problems += _envoy_problems(pods[node], now, is_expected=is_expected)
         if error := value_at(cilium_nodes.get(node), "status.ipam.operator-status.error"):
             remedy = "add a range to the pool of pod addresses, and do not change the existing ones"
             message = f"the operator cannot give it addresses: {redact_text(error)}"
@@ -52,6 +58,18 @@ def node_problems(scope: Scope, now: datetime) -> Iterator[tuple[str, list[Probl
         if endpoints:  # Cilium can be configured to create none
             problems += _endpoint_problems(managed, endpoints)
         yield node, problems
+
+
+def _envoy_problems(pods: Sequence[Object], now: datetime, *, is_expected: bool) -> Iterator[Problem]:
+    proxies = [pod for pod in pods if labels_of(pod).get("k8s-app") == "cilium-envoy"]
+    effect = "so policies with HTTP rules do not take effect"
+    if is_expected and not proxies:
+        remedy = "run the DaemonSet cilium-envoy on this node: check that it exists, its node selector and tolerations"
+        yield Problem(f"it has no Envoy pod, {effect}", "no-envoy", remedy=remedy)
+    for proxy in proxies:
+        if not is_ready(proxy) and _is_settled(proxy, now):
+            remedy = f"read the log of pod {_key(proxy)}"
+            yield Problem(f"its Envoy is not ready, {effect}", "envoy-not-ready", remedy=remedy)
 
 
 def _endpoint_problems(pods: Sequence[Object], endpoints: dict[str, Object]) -> Iterator[Problem]:

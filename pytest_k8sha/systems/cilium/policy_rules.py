@@ -154,16 +154,26 @@ def _on_pod_labels(selector: Object) -> Object | None:
     return {"matchLabels": labels, "matchExpressions": expressions} if labels or expressions else None
 
 
+def has_rules_for(protocol: str, policy: Object) -> bool:
+    """Whether the policy has layer 7 rules for ``dns`` or ``http``."""
+    return any(value_at(e, f"rules.{protocol}") for _, rule, _ in _rules(policy) for e in rule.get("toPorts") or ())
+
+
+def policies_in(scope: Scope) -> list[Object]:
+    return [policy for kind in KINDS for policy in scope.objects("cilium.io", kind)]
+
+
 def _proxy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     for _, rule, at in _rules(policy):
         if any(entry.get("rules") for entry in rule.get("toPorts") or ()) and _is_proxy_off(scope):
             message = "it has layer 7 rules, but enable-l7-proxy is false in cilium-config"
             yield _invalid("proxy-off", at / "toPorts", message, "remove these rules, or enable the proxy")
-        if rule.get("toFQDNs") and not _has_dns_rule(policy, scope):
-            message = "toFQDNs matches only names that Cilium's DNS proxy has seen, and its pods have no DNS rule"
-            message += "" if is_cluster(scope) else " in these manifests"
-            remedy = 'allow egress to the DNS server on port 53 with rules: {dns: [{matchPattern: "*"}]}'
-            yield UNUSED_POLICY.failed("no-dns-rule", at / "toFQDNs", message, remedy)
+    with_names = [at for _, rule, at in _rules(policy) if rule.get("toFQDNs")]
+    if with_names and (pods := _without_dns_rule(policy, scope)):
+        message = f"toFQDNs matches only names that Cilium's DNS proxy has seen, and there is no DNS rule for {pods}"
+        message += "" if is_cluster(scope) else " in these manifests"
+        remedy = 'allow egress to the DNS server on port 53 with rules: {dns: [{matchPattern: "*"}]}'
+        yield from (UNUSED_POLICY.failed("no-dns-rule", at / "toFQDNs", message, remedy) for at in with_names)
 
 
 def _is_proxy_off(scope: Scope) -> bool:
@@ -171,14 +181,20 @@ def _is_proxy_off(scope: Scope) -> bool:
     return bool(settings) and not any(each.is_on("enable-l7-proxy", default=True) for each in settings)
 
 
-def _has_dns_rule(policy: Object, scope: Scope) -> bool:
-    """Whether a policy with a DNS rule may select one of the policy's pods. If it has none, any such policy counts."""
+def _without_dns_rule(policy: Object, scope: Scope) -> str:
+    """Describes the policy's pods that no DNS rule may select. Unless each of its pods is known, one rule suffices."""
+    others = [other for other in policies_in(scope) if has_rules_for("dns", other)]
     pods = [pod for pod in scope.pods if _may_select(policy, pod.namespace, pod.labels)]
-    for other in (other for kind in KINDS for other in scope.objects("cilium.io", kind)):
-        has_rule = any(value_at(e, "rules.dns") for _, rule, _ in _rules(other) for e in rule.get("toPorts") or ())
-        if has_rule and (not pods or any(_may_select(other, pod.namespace, pod.labels) for pod in pods)):
-            return True
-    return False
+    missing = [pod for pod in pods if not any(_may_select(other, pod.namespace, pod.labels) for other in others)]
+    if not others or (pods and len(missing) == len(pods)):
+        return "its pods"
+    is_exact = all(_is_about_pod_labels(spec.get("endpointSelector") or {}) for spec, _ in _specs(policy))
+    return "some of its pods" if missing and is_exact else ""
+
+
+def _is_about_pod_labels(selector: Object) -> bool:
+    keys = [*(selector.get("matchLabels") or ()), *(entry["key"] for entry in selector.get("matchExpressions") or ())]
+    return len(keys) == sum(map(len, (_on_pod_labels(selector) or {}).values()))
 
 
 def _may_select(policy: Object, namespace: str, labels: Mapping[str, str]) -> bool:

@@ -55,9 +55,21 @@ def endpoint(name: str, state: str = "ready") -> Object:
     return obj("CiliumEndpoint", name, status={"state": state})
 
 
+def layer_7(protocol: str = "http", external: str = "true", proxy: str = "true") -> list[Object]:
+    rules = [{"toPorts": [{"rules": {protocol: [{}]}}]}]
+    config = obj("ConfigMap", "cilium-config", data={"external-envoy-proxy": external, "enable-l7-proxy": proxy})
+    return [config, obj("CiliumNetworkPolicy", "p", spec={"endpointSelector": {}, "egress": rules})]
+
+
 @pytest.mark.parametrize(
     ("objects", "codes"),
     [
+        ([pod("agent", agent=True), *layer_7()], ["no-envoy"]),
+        ([pod("agent", agent=True), *layer_7(), envoy()], []),
+        ([pod("agent", NEW, agent=True), *layer_7()], []),
+        ([pod("agent", agent=True), *layer_7("dns")], []),
+        ([pod("agent", agent=True), *layer_7(external="false")], []),
+        ([pod("agent", agent=True), *layer_7(proxy="false")], []),
         ([pod("agent", agent=True), pod("web"), endpoint("web", "regenerating")], []),
         ([pod("agent", agent=True, ready=False)], ["agent-not-ready"]),
         ([pod("agent", agent=True), envoy(), envoy(NEW, ready=False)], []),

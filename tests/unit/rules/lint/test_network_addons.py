@@ -38,6 +38,11 @@ def setting(*lines: str) -> tuple[str, str]:
     return "  cluster-name: east\n", "".join(f"  {line}\n" for line in (*lines, "cluster-name: east"))
 
 
+ORDERS_ONLY = '{matchLabels: {"k8s:app": orders, io.cilium.k8s.policy.serviceaccount: default}}'
+_WEB = 'kind: Pod\nmetadata: {name: web, namespace: shop}\nspec: {containers: [{name: main, image: "web:1"}]}'
+SECOND_POD = "kind: Service\n", f"{_WEB}\n---\napiVersion: v1\nkind: Service\n"
+
+
 def dns_rule_of(namespace: str, app: str) -> tuple[str, str]:
     """Moves the DNS rule to a second policy."""
     head = f"apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {{name: dns, namespace: {namespace}}}"
@@ -92,6 +97,9 @@ CILIUM = [
     ("LNT-052 warning no-dns-rule", ', rules: {dns: [{matchPattern: "*"}]}', ""),
     ("", *dns_rule_of("shop", "orders")),
     ("LNT-052 warning no-dns-rule", *dns_rule_of("bank", "orders")),
+    ("LNT-052 warning no-dns-rule", *dns_rule_of("shop", "orders"), *SECOND_POD, ORDERS_ONLY, "{}"),
+    ("", *dns_rule_of("shop", "orders"), *SECOND_POD, '"k8s:app": orders, ', ""),  # it may have another account
+    ("", *SECOND_POD, ORDERS_ONLY, "{}"),
     ("LNT-052 warning no-dns-rule; LNT-052 warning selects-no-pod", *dns_rule_of("shop", "web")),
     ("LNT-051 error layer-7-without-port", 'ports: [{port: "53"}], ', ""),
     ("LNT-051 error layer-7-without-port", '"53"', '"53", endPort: 54'),
