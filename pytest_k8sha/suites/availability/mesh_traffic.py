@@ -170,7 +170,7 @@ def kept_busy(caller: Caller) -> Iterator[None]:
     sending.result()
 
 
-def judge_outage(  # noqa: PLR0913, RUF100
+def judge_outage(
     judge: Judge, mesh: str, caller: str, replies: Sequence[Reply], seconds: float, *, by_design: bool = False
 ) -> None:
     failed = [reply for reply in replies if not reply.server]

@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.backup.databases.restorable import Restorabl
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Login, Session
-from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, PodDatabase, group_of
+from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, group_of
 from pytest_k8sha.extension import DatabaseOperator, Engine, labels_of
 from pytest_k8sha.faults.probes.stores import SqlStore
 from pytest_k8sha.rules.workloads.inventory import is_judged
@@ -88,10 +88,12 @@ class PostgresDatabase(RestorableDatabase):
 
     def replication(self) -> Replication:
         """Its operator's settings count too, also if the plan names the database."""
-        replication = super().replication()
+        explain = next((family.explain for family in self._families() if family.explain), None)
+        return explain(self, super().replication()) if explain else super().replication()
+
+    def _families(self) -> list[Family]:
         labels = {f"{key}={value}" for pod in self.pods() for key, value in labels_of(pod).items()}
-        explain = next((f.explain for f in POSTGRES_FAMILIES if f.explain and set(f.marks.split(",")) <= labels), None)
-        return explain(self, replication) if explain else replication
+        return [family for family in POSTGRES_FAMILIES if set(family.marks.split(",")) <= labels]
 
     def client_sessions(self, server: Server, endpoint: Endpoint, table: str, timeout: float) -> Iterator[Session]:  # noqa: ARG002
         """Most operators let the superuser log in only over the Unix socket. The second login is a temporary role."""
@@ -179,9 +181,8 @@ class Postgres(PostgresDatabase):
     def container(self, member: str) -> str:  # noqa: ARG002 - the same for all members
         return self.server
 
-    def replication(self) -> Replication:
-        replication = PodDatabase.replication(self)
-        return self.family.explain(self, replication) if self.family.explain else replication
+    def _families(self) -> list[Family]:
+        return [self.family]
 
     def _may_be_managed(self) -> bool:
         return True

@@ -72,7 +72,7 @@ def _with_status(gateways: list[Object], status: str, stale: set[str]) -> list[O
     severity="high",
     why="All traffic between clusters passes one node. Without a standby, it stops when that node is drained.",
     remedy="Label a second node with submariner.io/gateway=true, and see the logs of the gateway pods.",
-    causes=[Cause("submariner-gateway-not-redundant", "maintenance", "{object} {is|are} not redundant or not healthy")],
+    causes=[Cause("submariner-gateway-not-redundant", "maintenance", "a gateway is missing or not healthy: {object}")],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
     gateways = cluster.snapshot.of_kind(GROUP, "Gateway")

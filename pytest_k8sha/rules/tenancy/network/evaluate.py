@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Peer, Policy, Port
 
 ITSELF = "a pod always reaches itself"
-OWN_NODE = "a pod and its own node always reach each other"
+OWN_NODE = "NetworkPolicies need not apply between a pod and its own node"
 
 
 @dataclass(frozen=True)
