@@ -11,6 +11,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.databases.operators import await_primary
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.partitions import CHAIN
 from pytest_k8sha.systems.postgres import SYSTEM
@@ -55,16 +56,25 @@ def test_one_line_passes_with_failover_and_fails_without(home: Home, images: Ima
     assert "it has no automatic failover" in done.stdout
 
 
-def test_recover_removes_the_partition_and_the_tables_of_a_killed_run(
+def test_recover_removes_the_partition_the_tables_and_the_roles_of_a_killed_run(
     cluster: Cluster, home: Home, images: Images, engine: Engine
 ) -> None:
+    """The plan names a wrong password, so the clients of the Service log in with a temporary role."""
     nodes, database = kind_clusters.containers(engine, cluster.state.details["cluster"]), PATRONI.name
     script = "for net in /run/netns/*; do nsenter --net=$net iptables -w -t raw -S; done"
 
     def is_partitioned() -> bool:
         return any(CHAIN in engine.execute(node, "sh", "-c", script, check=False).stdout for node in nodes)
 
-    run = home.start("run", "AVL-DBS-009", "--cluster", images.order("east", nodes=3), "--namespace", database)
+    def roles() -> list[tuple[str, ...]]:
+        found = stateful_rig.system(cluster, database)
+        with found.sql(await_primary(found, 60)) as sql:
+            return sql("SELECT rolname FROM pg_roles WHERE rolname ~ '^k8sha'")
+
+    entry = f"engine: PostgreSQL, namespace: {database}, name: orders, selector: {{application: patroni}}"
+    (home.work / "restore.yaml").write_text(f"databases: [{{{entry}, password_env: PATH}}]")
+    options = ["--cluster", images.order("east", nodes=3), "--namespace", database, "--restore", "restore.yaml"]
+    run = home.start("run", "AVL-DBS-009", *options)
     try:
         eventually(lambda: run.code is not None or is_partitioned(), what="the primary is partitioned", timeout=200)
         assert run.code is None, home.log.read_text()
@@ -72,8 +82,10 @@ def test_recover_removes_the_partition_and_the_tables_of_a_killed_run(
         if run.code is None:
             commands.kill(run, group=True)
     assert is_partitioned()
+    assert roles()
     done = home.run("recover")
     assert done.code == 0, done.stdout + done.stderr
     assert not is_partitioned()
     database_trials.await_replication(cluster, database)
     assert stateful_rig.leftover_tables(stateful_rig.system(cluster, database)) == []
+    assert roles() == []
