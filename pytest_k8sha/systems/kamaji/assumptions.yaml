@@ -25,4 +25,4 @@ assumed:
     says: a NATS DataStore serves one control plane
 not_judged:
 - unknown fields, the redundancy of the datastore itself, and the guest's worker nodes
-- the behaviour with a datastore other than etcd, and the deletion of a guest by a run
+- the behaviour with a datastore other than etcd
