@@ -73,8 +73,8 @@ def test_recover_removes_the_partition_the_tables_and_the_roles_of_a_killed_run(
 
     entry = f"engine: PostgreSQL, namespace: {database}, name: orders, selector: {{application: patroni}}"
     (home.work / "restore.yaml").write_text(f"databases: [{{{entry}, password_env: PATH}}]")
-    options = ["--cluster", images.order("east", nodes=3), "--namespace", database, "--restore", "restore.yaml"]
-    run = home.start("run", "AVL-DBS-009", *options)
+    options = ["--cluster", images.order("east", nodes=3), "--namespace", database]
+    run = home.start("run", "AVL-DBS-009", *options, "--", "--k8sha-restore=restore.yaml")
     try:
         eventually(lambda: run.code is not None or is_partitioned(), what="the primary is partitioned", timeout=200)
         assert run.code is None, home.log.read_text()
