@@ -62,6 +62,7 @@ class BlockingBudgets:
         """Returns the pods whose eviction is blocked permanently. If the drain has ``timed_out``, this includes pods
         that an operator might have released."""
         blockages = {}
+        now = clock.now()  # one time for all pods, so that those blocked together are reported together
         for namespace in sorted({target.namespace for target in refused}):
             budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list(namespace)
             pods = [pod for pod in self._cluster.resource("v1", "Pod").list(namespace) if not is_terminated(pod)]
@@ -73,8 +74,8 @@ class BlockingBudgets:
                 blockage = self._blockage(matching, pods)
                 selected = {p["metadata"]["uid"] for b in matching for p in pods if budget_selects(b, p["metadata"])}
                 if target not in self._since or self._since[target][0] != (blockage, selected):
-                    self._since[target] = (blockage, selected), clock.now()
-                unchanged = clock.now() - self._since[target][1]
+                    self._since[target] = (blockage, selected), now
+                unchanged = now - self._since[target][1]
                 if blockage and (timed_out if blockage.grace is None else unchanged >= blockage.grace):
                     blockages[target] = blockage
         return blockages

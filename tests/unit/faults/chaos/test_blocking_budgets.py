@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
@@ -42,3 +43,25 @@ def test_when_a_budget_blocks_permanently(
     tracker, refused = blocking_budgets.BlockingBudgets(cluster, running), [pod_target(running[0])]
     assert bool(tracker.permanent(refused, timed_out=False)) is at_once
     assert bool(tracker.permanent(refused, timed_out=True)) is at_timeout
+
+
+def test_budgets_that_block_from_the_start_are_reported_together(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A slow API server lets the grace period end between two namespaces of one observation."""
+    time, latency = SimpleNamespace(now=0.0), 0.0
+    monkeypatch.setattr(blocking_budgets.clock, "now", lambda: time.now)
+    running = pods(workload(), "node-0", "node-1")
+    for pod, namespace in zip(running, "ab", strict=True):
+        pod["metadata"] |= {"uid": namespace, "namespace": namespace}
+
+    def listed(kind: str, namespace: str) -> list[Any]:
+        time.now += latency
+        if kind == "Pod":
+            return [pod for pod in running if pod["metadata"]["namespace"] == namespace]
+        return [budget(minAvailable=1) | {"metadata": {"name": "web", "namespace": namespace}}]
+
+    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=partial(listed, kind)))
+    tracker, refused = blocking_budgets.BlockingBudgets(cluster, running), set(map(pod_target, running))
+    assert not tracker.permanent(refused, timed_out=False)
+    time.now, latency = blocking_budgets.STABLE - 0.3, 0.1
+    assert not tracker.permanent(refused, timed_out=False)
+    assert tracker.permanent(refused, timed_out=False).keys() == refused
