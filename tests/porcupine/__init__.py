@@ -6,10 +6,9 @@ import json
 import os
 import shutil
 import sys
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from functools import reduce
-from operator import or_
 from pathlib import Path
 from unittest import mock
 
@@ -23,10 +22,19 @@ NEVER = 1 << 62
 
 
 def operations(history: History) -> list[dict[str, int]]:
-    """A write with an unknown result never returns. If nobody read it, it can come last, and is left out."""
-    read = reduce(or_, (one.values for one in history.reads), 0)
-    writes = [w for w in history.writes if w.outcome is Outcome.OK or (w.outcome is Outcome.INFO and read >> w.seq & 1)]
-    events = [(w.invoked, w.settled if w.outcome is Outcome.OK else None, {"Add": w.seq}) for w in writes]
+    """A write with an unknown result never returns. If nobody read it, it can come last, and is left out.
+
+    Such writes are one operation if the same reads return them, since each can be delayed until the last. Otherwise
+    Porcupine would try every subset of the writes that hang during a partition."""
+    events = [(w.invoked, w.settled, {"Add": 1 << w.seq}) for w in history.writes if w.outcome is Outcome.OK]
+    groups = defaultdict(list)
+    for write in (w for w in history.writes if w.outcome is Outcome.INFO):
+        groups[tuple(one.values >> write.seq & 1 for one in history.reads)].append(write)
+    events += [
+        (max(w.invoked for w in writes), None, {"Add": sum(1 << w.seq for w in writes)})
+        for returned, writes in groups.items()
+        if any(returned)
+    ]
     events += [(one.invoked, one.settled, {"Read": one.values}) for one in history.reads]
     return [
         {"Call": round(start * 1e9), "Return": NEVER if end is None else round(end * 1e9), **fields}
@@ -39,7 +47,7 @@ def linearizable(histories: Sequence[History]) -> list[bool]:
     folder, env = Path(__file__).parent, os.environ | {"GOFLAGS": "-buildvcs=false", "CGO_ENABLED": "0"}
     done = processes.run(["go", "run", "."], cwd=folder, env=env, stdin=text.encode(), timeout=600, check=False)
     verdicts = done.stdout.split()
-    assert (len(verdicts), set(verdicts) - {"Ok", "Illegal"}) == (len(histories), set()), done.stderr
+    assert (len(verdicts), set(verdicts) - {"Ok", "Illegal"}) == (len(histories), set()), (verdicts, done.stderr)
     return [verdict == "Ok" for verdict in verdicts]
 
 

@@ -13,11 +13,10 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// An operation adds the number Add to the set. If Read is set, it returns the set, with one bit for each number.
+// An operation adds the numbers Add to the set, or returns the set as Read. Both have one bit for each number.
 type operation struct {
 	Call, Return int64
-	Add          int
-	Read         *big.Int
+	Add, Read    *big.Int
 }
 
 var set = porcupine.Model{
@@ -28,7 +27,7 @@ var set = porcupine.Model{
 		if op.Read != nil {
 			return op.Read.Cmp(numbers) == 0, numbers
 		}
-		return true, new(big.Int).SetBit(numbers, op.Add, 1)
+		return true, new(big.Int).Or(numbers, op.Add)
 	},
 }
 

@@ -69,3 +69,13 @@ def test_porcupine_gives_the_same_verdict_on_1000_generated_histories():
     assert [seed for seed, verdict in enumerate(verdicts) if verdict == bool(kinds[seed])] == []
     counts = Counter(kind for anomalies in kinds for kind in anomalies or ["linearizable"])
     assert min(counts[kind] for kind in (*Anomaly, "linearizable")) >= 20, counts
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(porcupine.MISSING), reason=porcupine.MISSING)
+def test_porcupine_decides_on_writes_that_hang_during_a_partition():
+    """With synchronous replication, they time out and become visible when the partition ends."""
+    during = [("old", 10 * n + 5, []) for n in range(1, 31)]
+    whole, partial = range(1, 31), range(2, 31)
+    histories = [history([INFO] * 30, *during, ("old", 400, whole), ("old", 410, last)) for last in (whole, partial)]
+    assert porcupine.linearizable(histories) == [not find_anomalies(one) for one in histories] == [True, False]
