@@ -195,6 +195,17 @@ def _machine(settings: Settings) -> Iterator[Item]:
     yield Item("machine", "memory", GOOD if enough else WARNING, f"{memory} MiB available", remedy)
     yield Item("machine", "cores", GOOD, f"{os.cpu_count()}")
     yield _ports()
+    yield _hostnames()
+
+
+def _hostnames() -> Item:
+    from pytest_k8sha.core import processes
+
+    if processes.can_set_hostname():
+        description = "each member of a local cluster gets its own"
+    else:
+        description = "the members of a local cluster share one, so AVL-API-002 cannot tell their API servers apart"
+    return Item("machine", "host names", GOOD, description)
 
 
 def _ports() -> Item:

@@ -11,6 +11,7 @@ Capabilities are short strings. A check names those that it needs in ``requires`
 ``nodes:N``              at least N schedulable nodes (written ``nodes>=3`` in ``requires``)
 ``zones:N``              at least N zones (``zones>=2``)
 ``members:N``            API servers listed in the Endpoints of default/kubernetes (``members>=3``)
+``members:identity``     each member has its own host name; ``members:shared-hostname`` if they have the same one
 ``metrics``              metrics.k8s.io responds
 ``faults:…``             faults that the provider can inject, such as ``faults:heartbeat``
 ``etcd:…``               the provider's facts about etcd: ``etcd:reachable``, ``etcd:small``

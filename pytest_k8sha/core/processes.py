@@ -175,11 +175,17 @@ class Watchdog:
 
 
 class Program:
-    """A program that this process started and that still runs, or has ended."""
+    """A program that this process started and that still runs, or has ended.
 
-    def __init__(self, popen: subprocess.Popen[bytes], name: str, watchdog: Watchdog | None = None) -> None:
+    ``hostname`` is the host name that it was given; None if it sees the name of this machine.
+    """
+
+    def __init__(
+        self, popen: subprocess.Popen[bytes], name: str, watchdog: Watchdog | None = None, hostname: str | None = None
+    ) -> None:
         self._popen, self._watchdog = popen, watchdog
         self.name = name
+        self.hostname = hostname
         self.id = ProcessId.of(popen.pid) or ProcessId(popen.pid, 0.0)  # one that has ended already
 
     @property
@@ -219,16 +225,25 @@ class Program:
 
 def _preexec_function(*, die_with_parent: bool, hostname: str | None) -> Callable[[], None] | None:
     """The function that the child process runs between fork and exec. ``die_with_parent`` is only for the leader of a
-    session: once any other program is dead, the `Watchdog` cannot find its children."""
+    session: once any other program is dead, the `Watchdog` cannot find its children.
+
+    The function raises an error if the child did not get ``hostname``."""
     if not _LINUX or not (die_with_parent or hostname):
         return None
     libc = ctypes.CDLL(None, use_errno=True)  # loaded before the fork: nothing may be imported after it
     name = hostname.encode() if hostname else b""
 
     def preexec() -> None:
-        # Root can create a UTS namespace; other users also need a user namespace, which some systems refuse.
-        if name and (libc.unshare(_CLONE_NEWUTS) == 0 or libc.unshare(_CLONE_NEWUSER | _CLONE_NEWUTS) == 0):
+        if name:
+            # Root can create a UTS namespace. Other users also need a user namespace, which containers refuse.
+            if libc.unshare(_CLONE_NEWUTS) != 0 and libc.unshare(_CLONE_NEWUSER | _CLONE_NEWUTS) != 0:
+                raise OSError("the system refuses a UTS namespace")
+
+            # Ubuntu 24.04 allows the namespaces, but refuses this call in them.
             libc.sethostname(name, len(name))
+            if os.uname().nodename != hostname:
+                raise OSError("the system refuses the host name")
+
         if die_with_parent:  # last, since a change of credentials resets it
             libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
 
@@ -250,7 +265,7 @@ def start(
 
     ``die_with_parent``: it gets a `Watchdog`. ``detached``: a session of its own, out of reach of the terminal's
     Ctrl-C. With both, Linux also kills it when the calling *thread* ends, so call it from a thread that lives long.
-    ``hostname``: the host name that the program sees, where the system allows it (Linux only; otherwise the real one).
+    ``hostname``: the host name that the program sees, where the system allows it (see `Program.hostname`).
     ``pass_fds``: open files that the program inherits under the same numbers.
     Raises `ProgramUnavailable` when there is no such program.
     """
@@ -258,8 +273,9 @@ def start(
     with contextlib.ExitStack() as stack:
         out: Any = stack.enter_context(log.open("ab")) if log else subprocess.DEVNULL
         watchdog = Watchdog() if die_with_parent else None
-        try:
-            popen = subprocess.Popen(
+
+        def launch(name: str | None) -> subprocess.Popen[bytes]:
+            return subprocess.Popen(
                 arguments,
                 stdin=subprocess.DEVNULL,
                 stdout=out,
@@ -267,9 +283,18 @@ def start(
                 env=dict(env) if env is not None else None,
                 cwd=cwd,
                 start_new_session=detached,
-                preexec_fn=_preexec_function(die_with_parent=die_with_parent and detached, hostname=hostname),
+                preexec_fn=_preexec_function(die_with_parent=die_with_parent and detached, hostname=name),
                 pass_fds=tuple(pass_fds),
             )
+
+        own_hostname = hostname if _LINUX and hostname else None
+        try:
+            try:
+                popen = launch(own_hostname)
+            except subprocess.SubprocessError:
+                # The host name was refused, and the child has ended before it ran the program.
+                own_hostname = None
+                popen = launch(None)
         except OSError as error:
             if watchdog:
                 watchdog.close()
@@ -278,7 +303,14 @@ def start(
             ) from error
     if watchdog:
         watchdog.watch(popen.pid)
-    return Program(popen, arguments[0], watchdog)
+    return Program(popen, arguments[0], watchdog, own_hostname)
+
+
+def can_set_hostname() -> bool:
+    """Returns whether `start` can give a program its own host name on this machine."""
+    program = start([sys.executable, "-I", "-S", "-c", ""], hostname="k8sha")
+    program.end(grace=0)
+    return program.hostname is not None
 
 
 def run(

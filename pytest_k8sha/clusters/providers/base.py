@@ -173,7 +173,8 @@ class Faults(Protocol):
         """Undoes `fill`: compacts, defragments and disarms the alarm."""
 
     def member_of(self, identity: str) -> int | None:
-        """The member whose process holds a Lease under this identity (``HOST_UUID``); None if it is unknown."""
+        """The member whose process holds a Lease under this identity (``HOST_UUID``); None if it is unknown.
+        It may take seconds if the members share one host name."""
 
     def running(self, component: str) -> tuple[int, ...]:
         """The members on which the control-plane program runs now."""

@@ -32,6 +32,9 @@ SERVER_NAME = "kubernetes.default.svc"
 
 UNREACHABLE = "run where the addresses of default/kubernetes are routed, such as in a pod (`k8sha install`)"
 
+SHARED_HOSTNAME = "members:shared-hostname"
+"""The capability of a local cluster whose API servers have the same host name, and therefore the same Lease."""
+
 IDENTITY = "apiserver.kubernetes.io/identity"
 PEER = "kubernetes.io/peer-advertise-address"
 """An annotation on an API server's Lease since 1.36: the address at which other API servers reach it."""
@@ -55,6 +58,7 @@ ESSENTIAL: Mapping[str, frozenset[str]] = {
 
 _LINE = re.compile(r"^\[(?P<sign>[+-])\](?P<name>\S+) (?P<said>.*)$", re.MULTILINE)
 _TIMEOUT = 10.0
+_READY_TIMEOUT = 2.0
 _API_SERVERS = ObjectRef.for_name("kube-apiserver")
 
 
@@ -100,11 +104,14 @@ def parse_health(text: str, *, ok: bool) -> Health:
 def endpoints(cluster: Cluster) -> list[Endpoint]:
     """Returns the API servers that ``default/kubernetes`` lists, ready or not, without duplicates.
 
-    Waits up to `LISTING_TIMEOUT` seconds for a server that renews its Lease but is not listed: it may just have
-    started.
+    Waits up to `LISTING_TIMEOUT` seconds for a server that runs but is not listed: it may just have started.
     """
 
     def are_listed() -> bool:
+        if SHARED_HOSTNAME in cluster.capabilities.known:
+            # One Lease does not tell how many servers run, so each unlisted one is asked.
+            return not any(_is_ready(cluster, server) for server in _unlisted(cluster, _listed(cluster)))
+
         now = server_time(cluster)
         return sum(is_fresh(lease, now) for lease in identity_leases(cluster)) <= len(_listed(cluster))
 
@@ -124,17 +131,39 @@ def known(cluster: Cluster) -> list[Endpoint]:
     """Returns `endpoints`, plus the API servers that only the provider knows. An API server that loses its etcd is
     unlisted after 15 s, so the list alone would look healthy."""
     servers = endpoints(cluster)
-    listed = {endpoint.url for endpoint in servers}
-    for listener in cluster.provider.listeners(cluster.state):
-        url = f"https://{listener.host}:{listener.port}"
-        if listener.component == "kube-apiserver" and url not in listed:
-            servers.append(Endpoint(listener.host, listener.port, url))
-    return servers
+    return servers + _unlisted(cluster, servers)
+
+
+def provided(cluster: Cluster) -> list[Endpoint]:
+    """Returns the API servers that the provider knows, whether or not they run."""
+    listeners = cluster.provider.listeners(cluster.state)
+    servers = [listener for listener in listeners if listener.component == "kube-apiserver"]
+    return [Endpoint(server.host, server.port, f"https://{server.host}:{server.port}") for server in servers]
+
+
+def _unlisted(cluster: Cluster, listed: Sequence[Endpoint]) -> list[Endpoint]:
+    urls = {server.url for server in listed}
+    return [server for server in provided(cluster) if server.url not in urls]
+
+
+def _is_ready(cluster: Cluster, server: Endpoint) -> bool:
+    client = cluster.client.at(server.url, server_name=SERVER_NAME)
+    try:
+        client.request("GET", "/readyz", timeout=_READY_TIMEOUT)
+    except RequestError:
+        return False
+    return True
+
+
+def are_placeholders(servers: Sequence[Endpoint]) -> bool:
+    """Returns whether every address is the placeholder of a local cluster that is used as a context."""
+    closed = "https://{}:{}".format(*CLOSED_PORT)
+    return bool(servers) and all(server.url == closed for server in servers)
 
 
 def require_real_addresses(servers: Sequence[Endpoint]) -> None:
     """Raises `NotEvaluated` if every address is the placeholder of a local cluster that is used as a context."""
-    if servers and all(server.url == "https://{}:{}".format(*CLOSED_PORT) for server in servers):
+    if are_placeholders(servers):
         raise NotEvaluated(
             f"this is a local cluster of k8sha: default/kubernetes lists the placeholder {addresses(servers)}, "
             "which is not an address of this machine",
@@ -312,7 +341,7 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             about=lease,
             code="lease-expired",
         )
-    peers = {_peer(lease) for lease in fresh}
+    peers = {peer_address(lease) for lease in fresh}
     paired = set() if "" in peers else peers
     for endpoint in servers:
         if paired and endpoint.address not in paired:
@@ -321,8 +350,8 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             yield Finding.failed(endpoint, observation, rule=rule, remedy=remedy, code="endpoint-without-lease")
     listed = {endpoint.address for endpoint in servers}
     for lease in fresh:
-        if paired and _peer(lease) not in listed:
-            server = ObjectRef.for_name(f"API server {_peer(lease)}")
+        if paired and peer_address(lease) not in listed:
+            server = ObjectRef.for_name(f"API server {peer_address(lease)}")
             observation = f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it"
             rule = "every running API server is an endpoint of default/kubernetes"
             remedy = "check its log for the endpoint reconciler (--endpoint-reconciler-type, --advertise-address)"
@@ -344,7 +373,8 @@ def _host(lease: Mapping[str, Any]) -> str:
     return f" by {host}" if host else ""
 
 
-def _peer(lease: Mapping[str, Any]) -> str:
+def peer_address(lease: Mapping[str, Any]) -> str:
+    """Returns the address of the API server that renewed the Lease; empty if the Lease does not name it."""
     return annotations_of(lease).get(PEER, "").rpartition(":")[0].strip("[]")
 
 

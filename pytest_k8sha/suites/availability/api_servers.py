@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.probes import control_plane, managed_control_plane
+from pytest_k8sha.faults.probes import control_plane, managed_control_plane, shared_hostname
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability import control_sets
 
@@ -48,8 +48,13 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
     now, leases = control_plane.server_time(cluster), control_plane.identity_leases(cluster)
     if service := managed_control_plane.find(cluster):
         judge.add(managed_control_plane.judge_identities(service, leases, now))
+        return
+
+    servers = control_plane.endpoints(cluster)
+    if sharing := shared_hostname.servers_sharing(cluster, servers, leases):
+        judge.add(shared_hostname.judge_identities(servers, sharing, leases, now))
     else:
-        judge.add(control_plane.judge_identities(control_plane.endpoints(cluster), leases, now))
+        judge.add(control_plane.judge_identities(servers, leases, now))
 
 
 @_check(

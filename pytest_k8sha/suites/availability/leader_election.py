@@ -164,9 +164,16 @@ def _await_running_leaders(cluster: Cluster, allowed: float) -> dict[str, dict[s
     faults = cluster.faults
 
     def have_leaders(leases: Mapping[str, Mapping[str, Any] | None]) -> bool:
-        holders = {name: faults.member_of(_holder(lease)) for name, lease in leases.items() if lease and _holder(lease)}
-        vacant = any(lease and not _holder(lease) and faults.running(name) for name, lease in leases.items())
-        return not vacant and all(member is None or member in faults.running(name) for name, member in holders.items())
+        for name, lease in leases.items():
+            running = faults.running(name)
+            if lease is None or not running:
+                continue  # nobody is going to take this Lease
+
+            # If the members share one host name, the member of a dead holder is unknown.
+            holder = _holder(lease)
+            if not holder or faults.member_of(holder) not in running:
+                return False
+        return True
 
     read = partial(control_plane.leader_leases, cluster)
     with suppress(WaitTimeout):

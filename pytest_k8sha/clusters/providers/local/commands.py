@@ -206,7 +206,7 @@ class _Writer:
             "use-service-account-credentials": True,
             **_further(options.controller_manager_args),
         }
-        # A leader's identity begins with its host's name; `LocalFaults.member_of` reads it.
+        # A leader's identity begins with its host's name, from which `LocalFaults.member_of` tells the member.
         return self._command(CONTROLLER_MANAGER, member.index, flags, hostname=self._layout.hostname(member))
 
     def scheduler(self, member: Member) -> Command:

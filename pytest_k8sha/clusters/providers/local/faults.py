@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import socket
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.local import commands, storage
+from pytest_k8sha.clusters.providers.local.leaders import LeaderFinder
 from pytest_k8sha.core import wait
 from pytest_k8sha.core.errors import NotEvaluated, UsageError
 from pytest_k8sha.core.model import Impact
@@ -25,6 +27,7 @@ class LocalFaults:
         self._control, self._nodes, self._layout = control, nodes, plan
         self._hosts = tuple(plan.hostname(member) for member in plan.members)
         self._advertised = tuple(member.advertised for member in plan.members)
+        self._leaders = LeaderFinder(nodes.client, plan, self.running)
 
     def cut(self, component: str, member: int = 0) -> None:
         self._order("cut", component, member)
@@ -55,11 +58,15 @@ class LocalFaults:
         etcd_space.compact_and_defragment(self._etcd(component), member)
 
     def member_of(self, identity: str) -> int | None:
+        if len(self._hosts) == 1:
+            return 0
+
+        # This machine may happen to have the name of a member, which all members then share.
         host = identity.rpartition("_")[0]
-        if host in self._hosts:
+        if host in self._hosts and host != socket.gethostname():
             return self._hosts.index(host)
-        # Where the system gives programs no host name of their own, one member is still one member.
-        return 0 if len(self._hosts) == 1 else None
+
+        return self._leaders.member_of(identity)
 
     def stop_heartbeat(self, node: str) -> None:
         self._nodes.heartbeat(node, on=False)

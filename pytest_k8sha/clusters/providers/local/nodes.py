@@ -40,6 +40,10 @@ class Nodes:
     def __init__(self, client: Client) -> None:
         self._client = client
 
+    @property
+    def client(self) -> Client:
+        return self._client
+
     def create(self, options: LocalOptions, version: str) -> None:
         """Makes the node objects, as kubelets would by registering."""
         for index in range(options.nodes):

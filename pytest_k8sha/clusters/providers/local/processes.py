@@ -114,14 +114,5 @@ class Child:
             "created": program.id.created if program and self.running else None,
             "ends": self.ends,
             "killed": self.killed,
-            "own_hostname": self._has_own_hostname(),
+            "own_hostname": program is not None and program.hostname is not None,
         }
-
-    def _has_own_hostname(self) -> bool:
-        if not self.hostname or not self.running or self.program is None:
-            return False
-        try:
-            theirs, ours = (Path(f"/proc/{pid}/ns/uts").readlink() for pid in (self.program.pid, "self"))
-        except OSError:
-            return False
-        return theirs != ours

@@ -163,10 +163,7 @@ class LocalProvider:
         }
         if options.members > 1:
             capabilities["members:many"] = how
-            with contextlib.suppress(SupervisorGone):
-                programs = Control(Path(state.place)).order("status")["programs"]
-                if all(program["own_hostname"] for program in programs if program["component"] == commands.APISERVER):
-                    capabilities["members:identity"] = "the system gives each API server its own hostname"
+            capabilities |= _hostname_capabilities(Control(Path(state.place)))
         if options.links and options.members > 1:
             proxies = "the supervisor proxies the traffic between members, and can drop or delay it"
             capabilities["faults:links"] = proxies
@@ -175,7 +172,7 @@ class LocalProvider:
             capabilities["nodes:simulated"] = f"KWOK, {options.nodes} nodes in {zones} zones"
             capabilities["faults:heartbeat"] = "a node label stops the heartbeats that KWOK sends"
         capabilities["etcd:reachable"] = f"its {options.members} members listen on 127.0.0.1"
-        if any(argument.startswith("quota-backend-bytes=") for argument in options.etcd_args):
+        if _has_small_quota(options):
             capabilities["etcd:small"] = "a small quota, which can be filled"
         if options.audit != "none":
             capabilities["audit:log"] = f"level {options.audit}, one file per member"
@@ -326,6 +323,36 @@ class LocalProvider:
         from pytest_k8sha.clusters.providers.local.nodes import Nodes, connect
 
         return Nodes(connect(folder / "kubeconfig", folder / "config"))
+
+
+def _hostname_capabilities(control: Control) -> dict[str, str]:
+    """Returns whether the API servers have their own host names; nothing if the supervisor does not answer."""
+    try:
+        programs = control.order("status")["programs"]
+    except SupervisorGone:
+        return {}
+
+    servers = [program for program in programs if program["component"] == commands.APISERVER]
+    if all(server["own_hostname"] for server in servers):
+        return {"members:identity": "the system gives each API server its own hostname"}
+
+    # The supervisor of a cluster that an earlier release kept knows the answer only for running programs.
+    if any(server["own_hostname"] for server in servers):
+        return {}
+    return {"members:shared-hostname": "the system does not give a program its own hostname"}
+
+
+def _has_small_quota(options: LocalOptions) -> bool:
+    """Returns whether the quota of etcd is small enough to be filled."""
+    from pytest_k8sha.clusters.kube import etcd_space
+
+    quota = ""
+    for argument in options.etcd_args:
+        flag, _, value = argument.partition("=")
+        if flag == "quota-backend-bytes":
+            quota = value  # the last one counts
+
+    return quota.isdecimal() and 0 < int(quota) <= etcd_space.LARGEST
 
 
 def _ends(member: Member) -> dict[str, Any]:

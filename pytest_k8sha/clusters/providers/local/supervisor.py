@@ -225,17 +225,19 @@ class Supervisor:
         """Takes the cluster down when its owner exits. A kept cluster belongs to its creator until that sends
         ``keep``."""
         owner = processes.ProcessId(**(self._plan["owner"] or self._plan["maker"]))
+
+        # Kernels before 5.3, sandboxes and old seccomp profiles refuse this call, although Python has it.
         if hasattr(os, "pidfd_open"):
-            try:
+            with contextlib.suppress(OSError):
                 self._pidfd = os.pidfd_open(owner.pid)
-            except ProcessLookupError:
-                self._down.set()
-                return
-            asyncio.get_running_loop().add_reader(self._pidfd, self._owner_ended)
-            if not owner.alive:
-                self._down.set()
+
+        if self._pidfd is None:
+            self._go(self._poll_owner(owner))
             return
-        self._go(self._poll_owner(owner))
+
+        asyncio.get_running_loop().add_reader(self._pidfd, self._owner_ended)
+        if not owner.alive:
+            self._down.set()
 
     async def _poll_owner(self, owner: processes.ProcessId) -> None:
         while owner.alive:
