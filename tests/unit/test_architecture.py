@@ -115,12 +115,12 @@ def test_each_seam_has_one_owner() -> None:
     assert not wrong, "\n".join(wrong)
 
 
-def test_the_agent_imports_only_itself_and_the_standard_library() -> None:
+def test_the_agent_imports_only_itself_hpack_and_the_standard_library() -> None:
     package = f"pytest_k8sha.{AGENT.rstrip('/').replace('/', '.')}"
     names = {name for path in (PACKAGE / AGENT).glob("*.py") for name, *_ in imports(path)}
-    assert {
-        name for name in names if name.split(".")[0] not in sys.stdlib_module_names and package not in name
-    } == set()
+    assert {name for name in names if name.split(".")[0] not in sys.stdlib_module_names and package not in name} == {
+        "hpack"
+    }
 
 
 def test_modules_stay_small() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection
-from pathlib import Path
+from importlib import resources
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods, undo
@@ -22,6 +22,14 @@ IMAGE = "python:3.13-alpine"
 START = 180.0
 _ANSWER = 60.0
 _PACKAGE = f"{__package__}.agent"
+MOUNTED_PACKAGES = {"agent": _PACKAGE, "hpack": "hpack"}
+"""The Python packages that the pod gets, by the name of their ConfigMap. Its image needs nothing but Python."""
+
+
+def source_files(package: str) -> dict[str, str]:
+    """Returns the modules of an installed package, by file name."""
+    files = resources.files(package).iterdir()
+    return {file.name: file.read_text(encoding="utf-8") for file in files if file.name.endswith(".py")}
 
 
 class Agents:
@@ -45,10 +53,9 @@ class Agents:
                 ensure(cluster.state, self._image)
             level = {f"pod-security.kubernetes.io/{mode}": "privileged" for mode in ("enforce", "warn", "audit")}
             self._namespace = cluster.create_namespace("k8sha-proxy", level)
-            sources = {path.name: path.read_text() for path in (Path(__file__).parent / "agent").glob("*.py")}
-            cluster.resource("v1", "ConfigMap").create(
-                {"metadata": {"name": "agent"}, "data": sources}, self._namespace
-            )
+            for name, package in MOUNTED_PACKAGES.items():
+                config_map = {"metadata": {"name": name}, "data": source_files(package)}
+                cluster.resource("v1", "ConfigMap").create(config_map, self._namespace)
         pods = [helper_pods.create(cluster.client, self._pod(node)) for node in new]
         helper_pods.wait_for(
             cluster,
@@ -78,6 +85,12 @@ class Agents:
         return ["python3", "-B", "-S", "-m", _PACKAGE, role, self._chain]
 
     def _pod(self, node: str) -> Object:
+        volumes: list[Object] = [{"name": "run", "emptyDir": {}}]
+        mounts = [{"name": "run", "mountPath": "/run/k8sha"}]
+        for name, package in MOUNTED_PACKAGES.items():
+            volumes.append({"name": name, "configMap": {"name": name}})
+            mounts.append({"name": name, "mountPath": f"/k8sha/{package.replace('.', '/')}"})
+
         container = {
             "name": "proxy",
             "image": self._image,
@@ -87,10 +100,7 @@ class Agents:
             "workingDir": "/k8sha",
             "securityContext": {"privileged": True, "runAsUser": 0},
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
-            "volumeMounts": [
-                {"name": "agent", "mountPath": f"/k8sha/{_PACKAGE.replace('.', '/')}"},
-                {"name": "run", "mountPath": "/run/k8sha"},
-            ],
+            "volumeMounts": mounts,
         }
         spec = {
             "nodeName": node,
@@ -99,7 +109,7 @@ class Agents:
             "automountServiceAccountToken": False,
             "tolerations": [{"operator": "Exists"}],
             "containers": [container],
-            "volumes": [{"name": "agent", "configMap": {"name": "agent"}}, {"name": "run", "emptyDir": {}}],
+            "volumes": volumes,
         }
         return {"metadata": {"name": nonce("proxy"), "namespace": self._namespace}, "spec": spec}
 
@@ -111,7 +121,8 @@ class Agents:
             raise Inconclusive(f"the proxy on node {node} has ended, and its faults with it: {error}") from error
         answer: dict[str, Any] = json.loads(line)
         if "error" in answer:
-            raise Inconclusive(f"the proxy on node {node} cannot intercept calls: {answer['error']}")
+            problem = f"the proxy on node {node} cannot intercept calls: {answer['error']}"
+            raise Inconclusive(problem, remedy=answer.get("remedy"))
         return answer
 
     def stop(self) -> None:

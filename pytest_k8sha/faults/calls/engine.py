@@ -28,8 +28,7 @@ def effect(fault: CallFault, calls: Sequence[Call]) -> Observation:
     if count := sum(call.fault == str(fault) for call in calls):
         return Observation(holds=True, seen=f"calls from {caller} to {target} were {_EFFECTS[fault.action]}: {count}")
     if fault.action == "status" and any(call.dependency.caller == caller and not call.fault for call in calls):
-        needed = "HTTP or gRPC" if fault.value.isdigit() else "gRPC"
-        return Observation(holds=False, seen=f"{caller} made no call to {target} with {needed}, and without TLS")
+        return Observation(holds=False, seen=f"{caller} made no call to {target} with HTTP or gRPC, and without TLS")
     return Observation(holds=False, seen=f"{caller} made no call to {target}")
 
 

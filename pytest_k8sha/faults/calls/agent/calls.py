@@ -18,7 +18,7 @@ def number() -> int:
 @dataclass
 class Fault:
     """``addresses`` are pairs of an IP address and a port; 0 is every port. A hang ends once a call has waited for
-    ``limit`` seconds."""
+    ``limit`` seconds. ``status`` is 200 if the fault names a gRPC status."""
 
     name: str
     action: str
@@ -37,7 +37,8 @@ class Call:
     """A request, or for plain TCP the data that a client sends before the next reply. Its content is not kept.
 
     ``outcome`` is empty while the client waits, and then answered, error, refused, reset, cancelled (the client gave
-    up), or limit (it was still waiting at the limit of a hang).
+    up), or limit (it was still waiting at the limit of a hang). An error is an injected status, a status of 500 or
+    above or its equivalent in gRPC, or a stream or connection that the server broke off.
     """
 
     destination: tuple[str, int]
@@ -71,6 +72,12 @@ class Caller:
         if outcome:
             call.finish(outcome)
         return call
+
+    def correct(self, call: Call, outcome: str) -> None:
+        """Changes the outcome of a call, and reports the call again if it was already reported."""
+        call.outcome = outcome
+        if call not in self.calls:
+            self.calls.append(call)
 
     async def hold(self, destination: tuple[str, int], waiting: dict[int, Call], arrived: float) -> None:
         """Waits until data that arrived at this time may pass, and marks the ``waiting`` calls with the fault."""

@@ -1,4 +1,4 @@
-"""One proxied connection. Without a fault, its bytes pass unchanged."""
+"""One proxied connection. Until it gets a fault, its bytes pass unchanged."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-from pytest_k8sha.faults.calls.agent import http2
+from pytest_k8sha.faults.calls.agent import http2, statuses
 from pytest_k8sha.faults.calls.agent.calls import POLL, Call, Caller, Fault, number
+from pytest_k8sha.faults.calls.agent.headers import DecodedFrame, Decoder
+from pytest_k8sha.faults.calls.agent.streams import Streams
 
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -19,7 +21,8 @@ _CHUNK, _QUEUED = 256 * 1024, 64
 _STREAMED = -1
 """Stands for data that belongs to no waiting call, such as a message of a subscription."""
 _REQUEST = re.compile(rb"[A-Z]{3,16} \S+ HTTP/1\.[01]\r\n")
-_RESPONSE = re.compile(rb"(?:HTTP/1\.1 100 [^\r]*\r\n\r\n)?HTTP/1\.[01] (?!100)(\d{3})")
+_INTERIM_RESPONSE = rb"HTTP/1\.1 1(?!01)\d\d[^\r]*\r\n(?:[^\r]+\r\n)*\r\n"
+_RESPONSE = re.compile(rb"(?:%b)*HTTP/1\.[01] (101|[2-9]\d\d)" % _INTERIM_RESPONSE)
 _HOST = re.compile(rb"(?i)\r\nhost: *([a-z0-9.-]+)")
 _SERVER_NAME = re.compile(rb"(?s)\0\0\0(.)\0(.)\0\0(.)([a-zA-Z0-9.-]+)")
 _ERROR = b"HTTP/1.1 %d Injected Fault\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
@@ -31,10 +34,14 @@ class Connection:
         self._id, self._protocol, self._host = number(), "", ""
         self._waiting: dict[int, Call] = {}
         """The calls without a complete answer, by HTTP/2 stream. Other protocols use 0."""
-        self._outgoing: asyncio.Queue[tuple[float, bytes | http2.Frame]] = asyncio.Queue()
-        self._dropped: set[int] = set()
-        """The HTTP/2 streams whose data the server does not get."""
-        self._last_stream, self._has_calls, self._abandoned, self._answered = 0, False, False, False
+        self._unfinished: dict[int, Call] = {}
+        """The calls whose HTTP/2 response has not ended. One that counts as answered can still end with an error."""
+        self._outgoing: asyncio.Queue[tuple[float, bytes | DecodedFrame]] = asyncio.Queue()
+        self._streams = Streams()
+        self._has_calls = False
+        self._abandoned = False
+        self._answered = False
+        self._server_closed = False
         self._server_spoke = asyncio.Event()
 
     async def run(self, connect: Callable[[], Awaitable[Stream]]) -> None:
@@ -96,9 +103,7 @@ class Connection:
                 if not self._protocol:
                     self._protocol, self._host = _identify(data)
                 if self._protocol == "http2":
-                    await self._outgoing.put((0.0, http2.PREFACE))
-                    async for frame in http2.frames(self._reader, data.removeprefix(http2.PREFACE)):
-                        await self._on_client_frame(frame)
+                    await self._read_client_frames(data.removeprefix(http2.PREFACE))
                 elif not self._answered:
                     await self._on_client_data(data)
         finally:
@@ -111,88 +116,134 @@ class Connection:
         is_request, fault = self._protocol == "http" and _REQUEST.match(data), self._fault
         if (is_request or self._protocol != "http") and 0 not in self._waiting:
             self._begin()
-        if is_request and fault and fault.action == "status" and fault.status != 200:  # 200 is for gRPC
+        if is_request and fault and fault.action == "status":
             self._waiting[0].fault, self._answered = fault.name, True
             self._finish(0, "error")
-            self._writer.write(_ERROR % fault.status)
+            self._writer.write(_ERROR % statuses.http_status(fault))
             self._writer.write_eof()
             return
         await self._outgoing.put((time.time(), data))
         while self._outgoing.qsize() > _QUEUED:  # HTTP/2 limits itself, and its cancellations must still be read
             await asyncio.sleep(POLL)
 
-    async def _on_client_frame(self, frame: http2.Frame) -> None:
-        await self._outgoing.put((time.time(), frame))
-        if frame.type == http2.HEADERS and frame.stream > self._last_stream:
-            self._last_stream, call = frame.stream, self._begin(frame.stream)
-            if (fault := self._fault) and fault.action == "status":
-                # The server still gets the headers, which update its compression table.
-                call.fault = fault.name
-                self._dropped.add(frame.stream)
-                self._finish(frame.stream, "error")
-                await self._outgoing.put((0.0, http2.cancel(frame.stream)))
-                await self._server_spoke.wait()  # its SETTINGS must come first
-                self._writer.write(http2.error(frame.stream, fault.status, fault.grpc_status).raw)
-        elif frame.type == http2.RST_STREAM:
-            if self._fault and self._fault.action == "hang":
-                self._dropped.add(frame.stream)
-            self._finish(frame.stream, "cancelled")
+    async def _read_client_frames(self, start: bytes) -> None:
+        await self._outgoing.put((0.0, http2.PREFACE))
+
+        decoder = Decoder()
+        async for frame in http2.frames(self._reader, start):
+            decoded = decoder.decode(frame)
+            if self._streams.open(decoded):
+                await self._on_request(decoded)
+            elif frame.type == http2.RST_STREAM:
+                self._on_cancellation(frame.stream)
+            await self._outgoing.put((time.time(), decoded))
+
+    async def _on_request(self, request: DecodedFrame) -> None:
+        stream = request.frame.stream
+        call = self._begin(stream)
+        fault = self._fault
+        if not fault or fault.action != "status":
+            self._unfinished[stream] = call
+            return
+
+        await self._server_spoke.wait()  # the client must get the server's SETTINGS first
+        if self._server_closed:
+            raise EOFError
+
+        call.fault = fault.name
+        self._finish(stream, "error")
+        await self._send(self._streams.reject(request, fault))
+
+    def _on_cancellation(self, stream: int) -> None:
+        # The server must not act on a request long after its client has given up.
+        if self._fault and self._fault.action == "hang":
+            self._streams.discard(stream)
+
+        self._finish(stream, "cancelled")
+        self._close_stream(stream)
+
+    def _close_stream(self, stream: int) -> None:
+        self._unfinished.pop(stream, None)
+        self._streams.close(stream)
 
     async def _write_server(self, server: asyncio.StreamWriter) -> None:
         while True:
             arrived, data = await self._outgoing.get()
-            if isinstance(data, http2.Frame):
-                if data.type in {http2.HEADERS, http2.DATA} and data.stream not in self._dropped:
-                    await self._pass(arrived)
-                if data.type == http2.DATA and data.stream in self._dropped:
-                    self._writer.write(http2.window_update(data))
-                    continue
-            elif data and data is not http2.PREFACE:
+            if self._is_faultable(data):
                 await self._pass(arrived)
+
             if self._abandoned:  # the server must not act on a request long after its client has left
                 raise EOFError
             if not data:
                 server.write_eof()
                 return
-            server.write(data.raw if isinstance(data, http2.Frame) else data)
+
+            if isinstance(data, DecodedFrame):
+                await self._send(self._streams.for_client(data.frame))
+                data = self._streams.for_server(data)
+            server.write(data)
             await server.drain()
+
+    def _is_faultable(self, data: bytes | DecodedFrame) -> bool:
+        if isinstance(data, DecodedFrame):
+            return self._streams.is_faultable(data.frame)
+        return bool(data) and data is not http2.PREFACE
 
     async def _read_server(self, server: asyncio.StreamReader) -> None:
         while data := await server.read(_CHUNK):
             if self._protocol == "http2" or (not self._protocol and http2.is_settings(data)):  # it may speak first
-                async for frame in http2.frames(server, data):
-                    await self._on_server_frame(frame)
+                await self._read_server_frames(server, data)
                 break
             if not self._has_calls:
                 self._begin()
             await self._pass()
             self._on_server_data(data)
             await self._send(data)
+
         await self._caller.hold(self._destination, self._waiting, 0.0)
         if self._waiting:
             self._finish_all("error")
+
+        self._server_closed = True
+        self._server_spoke.set()
         self._writer.write_eof()
 
     def _on_server_data(self, data: bytes) -> None:
         if self._protocol != "http":
             self._finish(0, "answered")
         elif response := _RESPONSE.match(data):
-            self._finish(0, "error" if int(response[1]) >= 500 else "answered")
+            self._finish(0, statuses.http_outcome(int(response[1])))
             if response[1] == b"101":
                 self._protocol = "tcp"
 
-    async def _on_server_frame(self, frame: http2.Frame) -> None:
-        if frame.type in {http2.HEADERS, http2.DATA} and frame.stream not in self._dropped:
-            await self._pass()
-        if frame.type == http2.RST_STREAM or (frame.type == http2.HEADERS and frame.ends_stream):
-            self._finish(frame.stream, "error")  # gRPC sends an error as trailers without a message
-        elif frame.type == http2.DATA:
-            self._finish(frame.stream, "answered")
-        await self._send(frame.raw)
-        self._server_spoke.set()
+    async def _read_server_frames(self, server: asyncio.StreamReader, start: bytes) -> None:
+        decoder = Decoder()
+        async for frame in http2.frames(server, start):
+            decoded = decoder.decode(frame)
+            if self._streams.is_faultable(frame):
+                await self._pass()
+
+            self._record_outcome(decoded)
+            await self._send(self._streams.serialize(decoded))
+            self._server_spoke.set()
+
+    def _record_outcome(self, response: DecodedFrame) -> None:
+        frame = response.frame
+        call = self._unfinished.get(frame.stream)
+        if not call:
+            return
+
+        outcome = self._streams.outcome(response)
+        if outcome:
+            self._finish(frame.stream, outcome)
+        if outcome == "error" and call.outcome == "answered":
+            self._caller.correct(call, outcome)
+
+        if frame.ends_stream or frame.type == http2.RST_STREAM:
+            self._close_stream(frame.stream)
 
     async def _send(self, data: bytes) -> None:
-        if not self._answered:
+        if data and not self._answered and not self._server_closed:
             self._writer.write(data)
             await self._writer.drain()
 

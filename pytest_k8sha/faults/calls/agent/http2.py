@@ -1,4 +1,4 @@
-"""The frames of HTTP/2 (RFC 9113), which gRPC uses. Headers are not decoded."""
+"""The frames of HTTP/2 (RFC 9113), which gRPC uses."""
 
 from __future__ import annotations
 
@@ -11,8 +11,29 @@ if TYPE_CHECKING:
     import asyncio
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-DATA, HEADERS, RST_STREAM, PUSH_PROMISE, WINDOW_UPDATE, CONTINUATION = 0, 1, 3, 5, 8, 9
-_END_STREAM, _END_HEADERS, _CANCEL, _HEAD = 1, 4, 8, 9
+
+# Frame types. PRIORITY_UPDATE is from RFC 9218.
+DATA = 0x0
+HEADERS = 0x1
+RST_STREAM = 0x3
+PUSH_PROMISE = 0x5
+WINDOW_UPDATE = 0x8
+CONTINUATION = 0x9
+PRIORITY_UPDATE = 0x10
+
+# Flags.
+END_STREAM = 0x1
+END_HEADERS = 0x4
+PADDED = 0x8
+PRIORITY = 0x20
+
+_HEADER_SIZE = 9
+_MAX_PAYLOAD = 16_384
+"""The largest payload that every peer accepts, whatever its settings."""
+
+
+class ProtocolError(OSError):
+    """A peer sent a frame that cannot be parsed. The connection is then reset."""
 
 
 @dataclass(frozen=True)
@@ -26,12 +47,63 @@ class Frame:
         return self.raw[3]
 
     @property
+    def flags(self) -> int:
+        return self.raw[4]
+
+    @property
+    def length(self) -> int:
+        """The size of the payload, with its padding and without CONTINUATION frames."""
+        return int.from_bytes(self.raw[:3], "big")
+
+    @property
     def ends_stream(self) -> bool:
-        return bool(self.raw[4] & _END_STREAM)
+        return self.type in {HEADERS, DATA} and bool(self.flags & END_STREAM)
+
+    @property
+    def has_header_block(self) -> bool:
+        return self.type in {HEADERS, PUSH_PROMISE}
 
     @property
     def stream(self) -> int:
-        return int.from_bytes(self.raw[5:_HEAD], "big") & 0x7FFFFFFF
+        """The stream that the frame concerns, or 0 for the connection."""
+        # PRIORITY_UPDATE is sent on stream 0, and names its stream in the payload.
+        offset = _HEADER_SIZE if self.type == PRIORITY_UPDATE else 5
+        return int.from_bytes(self.raw[offset : offset + 4], "big") & 0x7FFFFFFF
+
+    def header_block(self) -> bytes:
+        """Returns the compressed headers of a HEADERS or PUSH_PROMISE frame and its CONTINUATION frames."""
+        _, first_fragment = self._split_payload()
+        fragments = [first_fragment]
+
+        offset = _HEADER_SIZE + self.length
+        while offset < len(self.raw):
+            start = offset + _HEADER_SIZE
+            offset = start + int.from_bytes(self.raw[offset : offset + 3], "big")
+            fragments.append(self.raw[start:offset])
+
+        return b"".join(fragments)
+
+    def with_header_block(self, block: bytes) -> Frame:
+        """Returns the same HEADERS or PUSH_PROMISE frame with other compressed headers, and without padding."""
+        prefix, _ = self._split_payload()
+        flags = self.flags & (END_STREAM | PRIORITY)
+        return header_frame(self.type, flags, self.stream, prefix + block)
+
+    def _split_payload(self) -> tuple[bytes, bytes]:
+        """Returns the priority or the promised stream, if there is one, and the first fragment of the header block."""
+        payload = self.raw[_HEADER_SIZE : _HEADER_SIZE + self.length]
+
+        if self.flags & PADDED:
+            if not payload or payload[0] >= len(payload):
+                raise ProtocolError(f"the padding of a frame on stream {self.stream} exceeds its payload")
+            payload = payload[1 : len(payload) - payload[0]]
+
+        prefix_size = 0
+        if self.type == PUSH_PROMISE:
+            prefix_size = 4
+        elif self.flags & PRIORITY:
+            prefix_size = 5
+        return payload[:prefix_size], payload[prefix_size:]
 
 
 def is_settings(data: bytes) -> bool:
@@ -40,38 +112,45 @@ def is_settings(data: bytes) -> bool:
 
 async def frames(reader: asyncio.StreamReader, start: bytes) -> AsyncIterator[Frame]:
     """Yields the frames of a connection from which ``start`` has already been read."""
-    buffer, end = bytearray(start), 0
+    buffer = bytearray(start)
+    offset = 0  # not 0 while CONTINUATION frames are expected
+
     while True:
-        head = buffer[end : end + _HEAD]
-        if len(head) == _HEAD and len(buffer) >= (following := end + _HEAD + int.from_bytes(head[:3], "big")):
-            end = following
-            if head[3] not in {HEADERS, PUSH_PROMISE, CONTINUATION} or head[4] & _END_HEADERS:
-                yield Frame(bytes(buffer[:end]))
-                del buffer[:end]
-                end = 0
-        elif data := await reader.read(65536):
+        header = buffer[offset : offset + _HEADER_SIZE]
+        end = offset + _HEADER_SIZE + int.from_bytes(header[:3], "big")
+        if len(buffer) < end:
+            data = await reader.read(65536)
+            if not data:
+                return
             buffer += data
-        else:
-            return
+            continue
+
+        is_continued = header[3] in {HEADERS, PUSH_PROMISE, CONTINUATION} and not header[4] & END_HEADERS
+        if is_continued:
+            offset = end
+            continue
+
+        yield Frame(bytes(buffer[:end]))
+        del buffer[:end]
+        offset = 0
 
 
-def _frame(kind: int, flags: int, stream: int, payload: bytes) -> Frame:
-    return Frame(len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload)
+def _serialize(frame_type: int, flags: int, stream: int, payload: bytes) -> bytes:
+    return len(payload).to_bytes(3, "big") + bytes([frame_type, flags]) + stream.to_bytes(4, "big") + payload
 
 
-def cancel(stream: int) -> Frame:
-    return _frame(RST_STREAM, 0, stream, _CANCEL.to_bytes(4, "big"))
+def header_frame(frame_type: int, flags: int, stream: int, payload: bytes) -> Frame:
+    """Returns a HEADERS or PUSH_PROMISE frame, with as many CONTINUATION frames as its payload needs."""
+    raw = b""
+    while len(payload) > _MAX_PAYLOAD:
+        raw += _serialize(frame_type, flags, stream, payload[:_MAX_PAYLOAD])
+        payload = payload[_MAX_PAYLOAD:]
+        frame_type = CONTINUATION
+        flags = 0
+
+    return Frame(raw + _serialize(frame_type, flags | END_HEADERS, stream, payload))
 
 
-def window_update(dropped: Frame) -> bytes:
-    """Gives the sender of a DATA frame its share of the connection's window back."""
-    size = len(dropped.raw) - _HEAD
-    return _frame(WINDOW_UPDATE, 0, 0, size.to_bytes(4, "big")).raw if size else b""
-
-
-def error(stream: int, status: int, grpc_status: int) -> Frame:
-    """Returns a response that is an error to both HTTP and gRPC clients. Its fields are literals that leave the
-    client's compression table as it is (RFC 7541, 6.2.2)."""
-    fields = {":status": status, "content-type": "application/grpc", "grpc-status": grpc_status}
-    block = "".join(f"\0{len(name):c}{name}{len(str(value)):c}{value}" for name, value in fields.items())
-    return _frame(HEADERS, _END_STREAM | _END_HEADERS, stream, block.encode())
+def window_update(stream: int, size: int) -> bytes:
+    """Returns a frame that lets the peer send ``size`` more bytes on a stream, or on the connection if that is 0."""
+    return _serialize(WINDOW_UPDATE, 0, stream, size.to_bytes(4, "big"))

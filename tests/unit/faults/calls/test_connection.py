@@ -1,6 +1,5 @@
 """The proxy between real clients and servers on the loopback interface: HTTP/1.1, gRPC, TLS and plain TCP."""
 
-import asyncio
 import http.client
 import socket
 import socketserver
@@ -15,54 +14,7 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.calls.agent.calls import Caller, Fault
-from pytest_k8sha.faults.calls.agent.connection import Connection
-
-
-class Proxied:
-    def __init__(self, loop, port):
-        self.caller, self._destination = Caller(), ("127.0.0.1", port)
-        starting = asyncio.start_server(self._serve, "127.0.0.1", 0)
-        self.server = asyncio.run_coroutine_threadsafe(starting, loop).result(10)
-        self.address = self.server.sockets[0].getsockname()
-
-    async def _serve(self, *client):
-        await Connection(self.caller, self._destination, client).run(
-            lambda: asyncio.open_connection(*self._destination)
-        )
-
-    def inject(self, action, **values):
-        self.caller.faults = [Fault(action, action, [self._destination], **values)]
-
-    def undo(self):
-        self.caller.faults = []
-
-    def expect(self, *outcomes):
-        def seen():
-            return [f"{call.fault} {call.outcome}".strip() for call in self.caller.calls]
-
-        eventually(seen, accept=list(outcomes).__eq__, timeout=10)
-
-
-@pytest.fixture
-def proxy():
-    loop, proxies = asyncio.new_event_loop(), []
-    thread = threading.Thread(target=loop.run_forever)
-    thread.start()
-    yield lambda port: proxies.append(Proxied(loop, port)) or proxies[-1]
-
-    async def close():
-        for proxied in proxies:
-            proxied.server.close()
-        await asyncio.sleep(0.05)
-        for task in asyncio.all_tasks() - {asyncio.current_task()}:
-            task.cancel()
-        await asyncio.sleep(0.01)
-
-    asyncio.run_coroutine_threadsafe(close(), loop).result(10)
-    loop.call_soon_threadsafe(loop.stop)
-    thread.join()
-    loop.close()
+from pytest_k8sha.faults.calls.agent.calls import Call, Caller
 
 
 @pytest.fixture
@@ -85,6 +37,8 @@ class Echo(BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
+        if self.path == "/hints":
+            self.wfile.write(b"HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\n")
         self.send_response(500 if body == b"fail" else 200)
         self.send_header("Content-Length", len(body))
         self.end_headers()
@@ -122,6 +76,19 @@ def test_http_gets_the_status_until_the_fault_is_undone(web):
     proxied.undo()
     assert post() == (200, b"hello")
     proxied.expect("answered", "status error", "answered")
+
+
+def test_an_http_client_gets_the_equivalent_of_a_grpc_status(web):
+    proxied, _, post = web
+    proxied.inject("status", status=200, grpc_status=5)
+    assert post() == (404, b"")
+
+
+def test_an_interim_response_is_not_the_outcome(serve):
+    proxied = serve(Echo)
+    with socket.create_connection(proxied.address, timeout=10) as client:
+        client.sendall(b"POST /hints HTTP/1.1\r\nContent-Length: 4\r\n\r\nfail")
+        proxied.expect("error")
 
 
 def test_a_hang_measures_the_timeout_of_the_client(web):
@@ -233,6 +200,62 @@ def test_grpc_gets_the_status_and_its_connection_stays_usable(rpc, status, grpc_
     assert len(handled) == 2
     proxied.expect("answered", *["status error"] * 60, "answered")
     assert len({call.connection for call in proxied.caller.calls}) == 1
+
+
+def test_thousands_of_faulted_grpc_calls_share_one_connection(rpc):
+    proxied, call, handled = rpc
+    proxied.inject("status", status=200, grpc_status=7)
+    for _ in range(21):
+        futures = [call.future(b"lost", timeout=20) for _ in range(100)]
+        assert {future.exception(20).code() for future in futures} == {grpc.StatusCode.PERMISSION_DENIED}
+
+    proxied.undo()
+    assert call(b"next", timeout=10) == b"next"
+    assert handled == [b"first", b"next"]
+    assert len({call.connection for call in proxied.caller.calls}) == 1
+
+
+def send_messages_and_status(request, context):
+    count, code = request.decode().split()
+    yield from [b"message"] * int(count)
+    context.set_code(grpc.StatusCode[code])
+
+
+@pytest.mark.parametrize(
+    ("messages", "code", "outcome"),
+    [
+        (0, "OK", "answered"),
+        (2, "OK", "answered"),
+        (0, "NOT_FOUND", "answered"),  # like 404
+        (0, "UNAVAILABLE", "error"),
+        (2, "INTERNAL", "error"),
+    ],
+)
+def test_the_outcome_of_a_grpc_call_follows_its_status(proxy, messages, code, outcome):
+    handler = grpc.unary_stream_rpc_method_handler(send_messages_and_status)
+    with ThreadPoolExecutor(1) as pool:
+        server = grpc.server(pool, [grpc.method_handlers_generic_handler("test", {"List": handler})])
+        proxied = proxy(server.add_insecure_port("127.0.0.1:0"))
+        server.start()
+        with grpc.insecure_channel("{}:{}".format(*proxied.address), [("grpc.enable_http_proxy", 0)]) as channel:
+            response = channel.unary_stream("/test/List")(f"{messages} {code}".encode(), timeout=10)
+            with suppress(grpc.RpcError):
+                list(response)
+        server.stop(0).wait(10)
+
+    assert response.code().name == code
+    proxied.expect(outcome)
+
+
+def test_a_corrected_outcome_is_reported_again_but_only_once():
+    caller = Caller()
+    call = caller.add(Call(("127.0.0.1", 80)), "answered")
+    caller.correct(call, "error")
+    assert caller.calls == [call]
+
+    caller.calls = []  # as after a report
+    caller.correct(call, "error")
+    assert [call.outcome for call in caller.calls] == ["error"]
 
 
 def test_a_grpc_call_hangs_until_its_deadline_and_never_reaches_the_handler(rpc):
