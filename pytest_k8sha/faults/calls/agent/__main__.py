@@ -18,6 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.faults.calls.agent import iptables
 from pytest_k8sha.faults.calls.agent.network import Network
 from pytest_k8sha.faults.calls.agent.pod import Pod
 
@@ -70,6 +71,8 @@ async def serve(chain: str) -> None:
             while line := (await asyncio.wait_for(requests.readline(), SILENCE)).strip():
                 try:
                     answer = await _answer(json.loads(line), pods, chain)
+                except iptables.NotInstalled as error:
+                    answer = {"error": str(error), "remedy": error.remedy}
                 except OSError as error:
                     answer = {"error": str(error)}
                 sys.stdout.write(f"= {json.dumps(answer)}\n")

@@ -8,11 +8,12 @@ import os
 import re
 import socket
 import struct
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
+
+from pytest_k8sha.faults.calls.agent import iptables
 
 MARK = 0x6B38
 """The mark of the proxy's own connections, which the rules skip."""
@@ -20,7 +21,6 @@ MARK = 0x6B38
 _LIBC = ctypes.CDLL(None, use_errno=True)
 _CLONE_NEWNET, _PIDFD_GETFD, _ORIGINAL_DST = 0x40000000, 438, 80
 _ESTABLISHED, _LISTEN = "01", "0A"
-_NODE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _TABLES = ("nat", "filter")
 
 Address = tuple[str, int]
@@ -75,21 +75,9 @@ class Network:
         return created
 
     def _iptables(self, version: int, suffix: str, *arguments: str, text: str = "") -> str:
-        """Runs the node's own program, which suits the node's kernel."""
         program = ("iptables" if version == 4 else "ip6tables") + suffix
         with self.entered():
-            done = subprocess.run(
-                ["chroot", "/proc/1/root", program, "-w", *arguments],  # noqa: S607
-                input=text,
-                env={"PATH": _NODE_PATH},
-                capture_output=True,
-                text=True,
-                timeout=20,
-                check=False,
-            )
-        if done.returncode:
-            raise OSError(f"{program}: {done.stderr.strip()}")
-        return done.stdout
+            return iptables.run(program, *arguments, text=text)
 
     def set_rules(self, version: int, nat: list[str], filters: list[str]) -> None:
         """Replaces the rules for the TCP packets that the pod sends."""
@@ -104,8 +92,8 @@ class Network:
 
     def packet_counts(self, version: int) -> list[int]:
         """Returns how many packets each of the ``filters`` of `set_rules` has matched."""
-        rules = self._iptables(version, "", "-v", "-S", self._chain)
-        return [int(count) for count in re.findall(r" -c (\d+) ", rules)[1:]]
+        listing = self._iptables(version, "", "-v", "-S", self._chain)
+        return iptables.packet_counts(listing)[1:]  # the first rule skips the proxy's own connections
 
     def remove_rules(self) -> None:
         for version in self._hooked or (4, 6):

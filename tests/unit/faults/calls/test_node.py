@@ -1,0 +1,100 @@
+"""What the proxy needs on a node: its mounted source, and the node's iptables."""
+
+import json
+import os
+import subprocess  # noqa: TID251 - starts Python as the pod does
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.faults.calls import agents
+from pytest_k8sha.faults.calls.agent import iptables
+
+
+def test_the_mounted_source_is_all_that_the_proxy_imports(tmp_path):
+    for package in agents.MOUNTED_PACKAGES.values():
+        files = agents.source_files(package)
+        assert sum(len(text.encode()) for text in files.values()) < 2**20  # the limit of a ConfigMap
+
+        folder = tmp_path.joinpath(*package.split("."))
+        folder.mkdir(parents=True)
+        for name, text in files.items():
+            (folder / name).write_text(text, encoding="utf-8")
+
+    code = "import pytest_k8sha.faults.calls.agent.__main__, hpack; print(hpack.__file__)"
+    output = subprocess.check_output([sys.executable, "-E", "-B", "-S", "-c", code], cwd=tmp_path, timeout=60)
+    assert (tmp_path / "hpack" / "__init__.py").samefile(os.fsdecode(output.strip()))
+
+
+@pytest.fixture
+def init(tmp_path, monkeypatch):
+    """Stands for /proc/1 of a node whose root is that of this machine."""
+    monkeypatch.setattr(iptables, "INIT", tmp_path)
+    (tmp_path / "root").symlink_to("/")
+    return tmp_path
+
+
+@pytest.mark.parametrize("environment", [None, b"", b"\0\0\0", b"HOME=/\0PATH=/bin:/bin/aux\0"])
+def test_the_directory_of_k3s_is_searched_whatever_the_first_process_shows(init, environment):
+    if environment is not None:
+        (init / "environ").write_bytes(environment)
+    directories = iptables.search_path().split(":")
+    assert directories.index("/usr/sbin") < directories.index("/bin/aux")
+
+
+def test_the_absolute_directories_of_the_first_process_are_searched(init):
+    (init / "environ").write_bytes(b"MANPATH=/man\0PATH=/opt/net/bin::tools\0")
+    directories = iptables.search_path().split(":")
+    assert "/opt/net/bin" in directories
+    assert not {"/man", "", "tools"} & set(directories)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="chroot needs root")
+def test_a_missing_program_is_told_apart_from_one_that_fails(init):
+    program = init / "example-tables"
+    program.write_text('#!/bin/sh\n[ "$2" = good ] && echo "$@"\n')
+    program.chmod(0o755)
+    with pytest.raises(iptables.NotInstalled, match=program.name):
+        iptables.run(program.name, "good")
+
+    (init / "environ").write_text(f"PATH={init}\0")
+    assert iptables.run(program.name, "good") == "-w good\n"
+    with pytest.raises(OSError, match=program.name) as caught:
+        iptables.run(program.name, "bad")
+    assert not isinstance(caught.value, iptables.NotInstalled)
+
+
+def test_the_remedy_of_an_agent_reaches_the_user():
+    answer = json.dumps({"error": "no iptables", "remedy": iptables.NotInstalled.remedy})
+    running = agents.Agents(cluster=None)
+    running.sessions["worker"] = SimpleNamespace(ask=lambda *_: (b"", answer))
+
+    with pytest.raises(Inconclusive) as caught:
+        running.ask("worker", {"pods": {}})
+    assert caught.value.remedy == iptables.NotInstalled.remedy
+
+
+# As iptables 1.8.9 and 1.8.11 print it, with both nf_tables and the legacy backend.
+WITH_OPTION = """\
+-N K
+-A K -p tcp -m mark --mark 0x6b38 -c 0 0 -j RETURN
+-A K -d 127.0.0.2/32 -p tcp -m tcp --dport 80 -c 3 180 -j REJECT --reject-with tcp-reset
+"""
+# The form of iptables-save.
+WITH_PREFIX = """\
+-N K
+[0:0] -A K -p tcp -m mark --mark 0x6b38 -j RETURN
+[3:180] -A K -d 127.0.0.2/32 -p tcp -m tcp --dport 80 -j REJECT --reject-with tcp-reset
+"""
+
+
+@pytest.mark.parametrize("listing", [WITH_OPTION, WITH_PREFIX])
+def test_both_forms_of_packet_counters_are_read(listing):
+    assert iptables.packet_counts(listing) == [0, 3]
+
+
+def test_a_rule_without_a_counter_is_an_error_and_not_zero():
+    with pytest.raises(OSError, match="RETURN"):
+        iptables.packet_counts("-N K\n-A K -p tcp -j RETURN\n")
