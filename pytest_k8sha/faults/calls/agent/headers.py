@@ -24,9 +24,9 @@ class DecodedFrame:
 
     def header(self, name: str) -> str:
         """Returns the first value of a header, such as ``:path``, or an empty string."""
-        wanted = name.encode()
+        encoded_name = name.encode()
         for key, value in self.headers:
-            if key == wanted:
+            if key == encoded_name:
                 return value.decode("latin-1")
         return ""
 
