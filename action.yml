@@ -43,7 +43,7 @@ runs:
       NODE_IMAGE: ${{ inputs.node-image }}
     run: |
       kind=$HOME/.cache/k8sha-kind
-      if [ "$(cat "$kind/image" 2> /dev/null)" = "$KIND $NODE_IMAGE" ]; then
+      if [ "$(cat "$kind/image" 2> /dev/null)" = "$KIND $NODE_IMAGE $(uname -m)" ]; then
         docker load --quiet --input "$kind/node.tar"
       else
         mkdir -p "$kind" && rm -f "$kind/image"
@@ -55,13 +55,23 @@ runs:
         docker pull --quiet "$NODE_IMAGE"
         docker tag "$NODE_IMAGE" "${NODE_IMAGE%@*}"
         docker save --output "$kind/node.tar" "${NODE_IMAGE%@*}"
-        echo "$KIND $NODE_IMAGE" > "$kind/image"
+        echo "$KIND $NODE_IMAGE $(uname -m)" > "$kind/image"
       fi
   - name: Install pytest-k8sha
     shell: sh
     env:
       PACKAGE: ${{ inputs.package }}
     run: |
+      # pip refuses to install into a Python that the operating system manages (PEP 668).
+      managed=$(python3 -c 'import os, sys, sysconfig
+      marker = os.path.join(sysconfig.get_path("stdlib"), "EXTERNALLY-MANAGED")
+      print(sys.prefix == sys.base_prefix and os.path.exists(marker))')
+      if [ "$managed" = True ]; then
+        python3 -m venv --system-site-packages "$RUNNER_TEMP/k8sha-python"
+        echo "$RUNNER_TEMP/k8sha-python/bin" >> "$GITHUB_PATH"
+        # The environment needs its own pytest command, even if the system has one.
+        export PATH="$RUNNER_TEMP/k8sha-python/bin:$PATH" PIP_IGNORE_INSTALLED=1
+      fi
       pip install --quiet "${PACKAGE:-$GITHUB_ACTION_PATH}" pytest-github-actions-annotate-failures
   - name: Lint the manifests
     if: inputs.lint != ''

@@ -38,7 +38,7 @@ pytest-k8sha:
   - timeout 60 sh -c 'until docker info > /dev/null 2>&1; do sleep 1; done' || { cat /tmp/dockerd.log; exit 1; }
   - |
     kind=$HOME/.cache/k8sha-kind
-    if [ "$(cat "$kind/image" 2> /dev/null)" = "$KIND $NODE_IMAGE" ]; then
+    if [ "$(cat "$kind/image" 2> /dev/null)" = "$KIND $NODE_IMAGE $(uname -m)" ]; then
       docker load --quiet --input "$kind/node.tar"
     else
       mkdir -p "$kind" && rm -f "$kind/image"
@@ -50,7 +50,7 @@ pytest-k8sha:
       docker pull --quiet "$NODE_IMAGE"
       docker tag "$NODE_IMAGE" "${NODE_IMAGE%@*}"
       docker save --output "$kind/node.tar" "${NODE_IMAGE%@*}"
-      echo "$KIND $NODE_IMAGE" > "$kind/image"
+      echo "$KIND $NODE_IMAGE $(uname -m)" > "$kind/image"
     fi
   script:
   - python3 -m venv /tmp/python && . /tmp/python/bin/activate
@@ -72,8 +72,11 @@ k8sha-lint:
   variables:
     LINT: "$[[ inputs.lint ]]"
     PACKAGE: "$[[ inputs.package ]]"
-  rules:
-  - if: $LINT != "" && $CI_PIPELINE_SOURCE != "merge_request_event"  # the same pipelines as the job above
+  # This job must run in the same pipelines as the job above: those that the project's `workflow:rules` allow, or else
+  # those of branches and tags. `except` keeps that default. `rules` would replace it, and cannot express it.
+  except:
+    variables:
+    - $LINT == ""
   script:
   - apk add --quiet git helm kustomize python3
   - python3 -m venv /tmp/python && . /tmp/python/bin/activate

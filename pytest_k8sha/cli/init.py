@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli import console, init_package, options
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.settings import bundled
@@ -109,14 +109,14 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
         TESTS / "conftest.py": CONFTEST.format(tests=TESTS.as_posix()),
         TESTS / "pytest.ini": INI.format(build=f",build={build}" if build else ""),
     }
-    requirement = package or _installed()
+
     system = ci or _detect_ci(folder)
-    if system in SYSTEMS and requirement:
-        files |= _workflow(system, requirement, _lint_arguments([*repository.sources, applied or ()]))
-        if re.fullmatch(r"pytest[-_.]k8sha(\[.*\])?\s*([=<>~!].*)?", requirement, re.IGNORECASE):
-            notes.append("warning: pytest-k8sha is not on PyPI; CI must use only your own index (PIP_INDEX_URL)")
-    elif system in SYSTEMS:
-        notes.append("no workflow: CI cannot install this copy of pytest-k8sha; name a wheel or a Git URL in --package")
+    if system in SYSTEMS:
+        requirement, package_notes = init_package.choose(package, _installed(), system)
+        notes += package_notes
+        if requirement:
+            files |= _workflow(system, requirement, _lint_arguments([*repository.sources, applied or ()]))
+
     for path, text in files.items():
         console.say(f"wrote {path}" if _write(folder / path, text) else f"exists, and was not changed: {path}")
         if path == SYSTEMS["gitlab"][1] and ".gitlab/pytest-k8sha.yml" not in (folder / path).read_text():

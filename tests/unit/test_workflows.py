@@ -105,6 +105,17 @@ def test_kind_and_its_image_are_fetched_once(job: Job) -> None:
     assert "docker tag kindest/node:v1.35.8@sha256:0 kindest/node:v1.35.8" in job.calls
 
 
+def test_the_cache_of_another_architecture_is_not_used(job: Job) -> None:
+    """GitLab shares one cache between x86-64 and arm64 runners."""
+    uname = job.home.parent / "bin" / "uname"
+    uname.write_text('#!/bin/sh\necho "$MACHINE"\n')
+    uname.chmod(0o755)
+
+    for machine, download in (("x86_64", "kind-linux-amd64"), ("aarch64", "kind-linux-arm64")):
+        assert job.run(PROVIDE, MACHINE=machine).code == 0
+        assert job.calls[0].endswith(download)
+
+
 def test_a_download_that_fails_is_not_kept(job: Job) -> None:
     """The job ends there, and the next one does not take half a cache for a whole one."""
     (job.home.parent / "bin" / "curl").write_text("#!/bin/sh\necho no route >&2; exit 6\n")
@@ -129,6 +140,35 @@ def test_the_package_is_that_of_the_action_or_the_given_one(job: Job) -> None:
     """Without the input `package` the version of the action itself is installed."""
     assert job.run(INSTALL).code == job.run(INSTALL, PACKAGE="shop.whl").code == 0
     assert [call.split()[3] for call in job.calls] == ["/action", "shop.whl"]
+
+
+MANAGED_PYTHON = """import sys, sysconfig
+sys.base_prefix = sys.prefix
+sysconfig.get_path = lambda name: {folder!r}
+"""
+"""A sitecustomize module that makes Python look like that of the operating system."""
+
+
+def test_a_python_of_the_operating_system_gets_a_virtual_environment(job: Job, tmp_path: Path) -> None:
+    """pip refuses to install into it, so this step and the later ones use the environment's commands."""
+    (tmp_path / "EXTERNALLY-MANAGED").touch()
+    (tmp_path / "sitecustomize.py").write_text(MANAGED_PYTHON.format(folder=str(tmp_path)))
+    python = tmp_path / "bin" / "python3"
+    python.write_text(
+        "#!/bin/sh\n"
+        '[ "$2" = venv ] && mkdir -p "$4/bin" && exec ln -s "$(command -v echo-path)" "$4/bin/pip"\n'
+        f'PYTHONPATH="{tmp_path}" exec "{sys.executable}" "$@"\n'
+    )
+    echo_path = tmp_path / "bin" / "echo-path"
+    echo_path.write_text('#!/bin/sh\ndirname "$0"\n')
+    for program in (python, echo_path):
+        program.chmod(0o755)
+
+    done = job.run(INSTALL, RUNNER_TEMP=str(tmp_path / "temp"), GITHUB_PATH=str(tmp_path / "path"))
+
+    assert done.code == 0, done.stderr
+    assert job.calls == []
+    assert done.stdout == (tmp_path / "path").read_text()
 
 
 @pytest.fixture(scope="module")
@@ -203,6 +243,41 @@ def test_gitlab_runs_the_same_lines() -> None:
     assert TEST in JOB["script"]
     for name in ("kind", "node-image", "tests"):
         assert HEADER["spec"]["inputs"][name]["default"] == ACTION["inputs"][name]["default"]
+
+
+def is_in_pipeline(job: dict[str, Any], variables: dict[str, str], *, has_workflow_rules: bool) -> bool:
+    """Returns whether GitLab adds a job to a pipeline that the project's `workflow:rules`, if any, allow.
+
+    A job has the default `only: [branches, tags]` unless it or the workflow has rules. See `compose!` in GitLab's
+    lib/gitlab/ci/config/entry/processable.rb.
+    """
+
+    def holds(expression: str) -> bool:
+        for comparison in expression.split(" && "):
+            name, operator, value = comparison.split()
+            is_equal = variables[name.removeprefix("$")] == value.strip('"')
+            if is_equal != (operator == "=="):
+                return False
+        return True
+
+    if "rules" in job:
+        return any(holds(rule["if"]) for rule in job["rules"])
+    if not has_workflow_rules and variables["CI_PIPELINE_SOURCE"] == "merge_request_event":
+        return False
+    return not any(map(holds, job.get("except", {}).get("variables", [])))
+
+
+@pytest.mark.parametrize("has_workflow_rules", [False, True])
+@pytest.mark.parametrize("source", ["push", "merge_request_event"])
+def test_gitlab_lints_in_the_pipelines_that_run_the_tests(source: str, *, has_workflow_rules: bool) -> None:
+    """Otherwise a broken manifest is merged, or a second pipeline with only the lint job decides about the merge."""
+
+    def runs(name: str, lint: str) -> bool:
+        variables = {"CI_PIPELINE_SOURCE": source, "LINT": lint}
+        return is_in_pipeline(TEMPLATE[name], variables, has_workflow_rules=has_workflow_rules)
+
+    assert runs("k8sha-lint", "deploy") == runs("pytest-k8sha", "deploy")
+    assert not runs("k8sha-lint", "")
 
 
 def test_gitlab_keeps_the_cache_outside_of_the_checkout(job: Job) -> None:

@@ -240,3 +240,50 @@ def test_the_workflow_is_that_of_the_repository(mark: str, workflow: str) -> Non
     assert Path(workflow).is_file()
     assert Path(mark).read_text() == ""
     assert ("- local: .gitlab/pytest-k8sha.yml" in output) == (mark == ".gitlab-ci.yml")
+
+
+WORKFLOW = Path(".github/workflows/cluster.yml")
+
+
+def test_a_copy_that_came_over_ssh_gets_a_workflow_only_with_package(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A hosted runner has no SSH key. The second command is the remedy."""
+    write("k8s.yaml", deployment())
+    monkeypatch.setattr("pytest_k8sha.cli.init._installed", lambda: "git+ssh://git@example.com/k8sha@abc")
+
+    assert "--package" in init()
+    assert not WORKFLOW.exists()
+
+    init(*PACKAGE)
+    assert PACKAGE[1] in WORKFLOW.read_text()
+
+
+@pytest.mark.parametrize(
+    ("package", "needs"),
+    [
+        ("git+ssh://git@example.com/k8sha@v1", {"SSH"}),
+        ("pytest_k8sha @ git+ssh://git@example.com/k8sha", {"SSH"}),
+        ("git+https://example.com/k8sha@v1", {"K8SHA_TOKEN"}),
+        ("https://example.com/k8sha.whl", {"K8SHA_TOKEN"}),
+        ("git+https://ci:${{ secrets.K8SHA_TOKEN }}@example.com/k8sha@v1", set()),
+        ("git+https://ci:${K8SHA_TOKEN}@example.com/k8sha@v1", set()),
+        ("vendor/k8sha.whl", set()),
+    ],
+)
+def test_the_credentials_that_ci_may_need_are_named(package: str, needs: set[str]) -> None:
+    """The workflow has the requirement as it was given."""
+    write("k8s.yaml", deployment())
+
+    output = init("--package", package)
+
+    assert {word for word in ("SSH", "K8SHA_TOKEN") if word in output} == needs
+    assert package in WORKFLOW.read_text()
+
+
+def test_a_password_is_not_written_into_the_workflow() -> None:
+    """The workflow is committed."""
+    write("k8s.yaml", deployment())
+
+    output = init("--package", "git+https://ci:hunter2@example.com/k8sha", code=2)
+
+    assert "hunter2" not in output
+    assert not WORKFLOW.exists()
