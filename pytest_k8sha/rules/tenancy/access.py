@@ -104,7 +104,11 @@ class Scan:
 
     @property
     def basis(self) -> str:
-        return "computed from the RBAC rules, with a sample of access reviews" if self.computed else "by access reviews"
+        if self.computed:
+            return "computed from the RBAC rules, with a sample of access reviews"
+        if Authorizers.of(self.persona.cluster).may_grant_unseen(self.persona):
+            return "by access reviews, which do not show this user's cloud roles"
+        return "by access reviews"
 
     @property
     def where(self) -> str:

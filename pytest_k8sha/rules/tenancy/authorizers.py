@@ -52,6 +52,32 @@ class Authorizers:
             return self._listed(self._unknown_user, "default")[1] and self._denies_unknown_user
         return False
 
+    @cached_property
+    def has_webhook(self) -> bool:
+        """Whether a webhook authorizer also decides, as on EKS, AKS and GKE. Raises `RequestError`."""
+        if self.only_rbac:
+            return False
+
+        # Not evaluationError, which RBAC also sets for a binding whose role does not exist.
+        return bool(_rules_status(self._cluster.client, "default").get("incomplete"))
+
+    def may_grant_unseen(self, persona: Persona) -> bool:
+        """Whether a webhook may grant the user permissions that neither a review nor an impersonated request shows.
+
+        The webhooks of EKS, AKS and GKE find a user's cloud roles by the ``extra`` attributes of a real login.
+        """
+        if persona.user.startswith("system:"):  # a service account, or the anonymous user: neither has cloud roles
+            return False
+        if persona.has_own_login:
+            return False
+
+        with suppress(RequestError):  # without an answer, a webhook cannot be ruled out
+            if not self.has_webhook:
+                return False
+
+        # The users of a tenant that this run created do not exist in the cloud.
+        return not (persona.home and self._cluster.guard.owns(persona.home))
+
     def rules(self, persona: Persona, namespace: str) -> Rules:
         """Returns the computed rules if they can be used, and else the server's list. Raises `RequestError`."""
         if self._rbac and self.is_computed(persona):
@@ -98,9 +124,13 @@ class Authorizers:
         return rules, complete and self._denies_unknown_user
 
 
-def _rules_review(client: Client, namespace: str) -> Rules:
+def _rules_status(client: Client, namespace: str) -> dict[str, Any]:
     body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "spec": {"namespace": namespace}}
-    status = client.request("POST", RULES, body=body).get("status") or {}
+    return client.request("POST", RULES, body=body).get("status") or {}
+
+
+def _rules_review(client: Client, namespace: str) -> Rules:
+    status = _rules_status(client, namespace)
     rules = [*(status.get("resourceRules") or ()), *(status.get("nonResourceRules") or ())]
     return rules, not (status.get("incomplete") or status.get("evaluationError"))
 

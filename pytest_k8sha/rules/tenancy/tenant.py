@@ -82,6 +82,13 @@ class Persona:
         """Whether only the server knows who this persona is. Its kubeconfig may name a proxy, and may impersonate."""
         return not (self.account or self._user)
 
+    @property
+    def has_own_login(self) -> bool:
+        """Whether reviews and requests have the attributes that the authenticator gives this user."""
+        if not self.has_kubeconfig:
+            return False
+        return bool(self._seen.get("extra")) or not self.impersonated
+
     @cached_property
     def _seen(self) -> dict[str, Any]:
         """The identity that the server sees."""

@@ -14,7 +14,7 @@ from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import RBAC, attribute
 from pytest_k8sha.rules.lint import tenancy_rules
-from pytest_k8sha.rules.tenancy import grants
+from pytest_k8sha.rules.tenancy import cloud_roles, grants
 from pytest_k8sha.rules.tenancy.access import (
     THREADS,
     Pair,
@@ -230,6 +230,7 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
     elif not allowed:
         observation = f"none of {persona_scan.decided} pairs of verb and resource is allowed"
         judge.ok(subject, f"{observation} ({persona_scan.basis})")
+        cloud_roles.report_unseen(judge, persona_scan.persona)
 
 
 @check(

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError, R
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety.guard import Target
 from pytest_k8sha.rules.denial import ESCALATION, RBAC, attribute
-from pytest_k8sha.rules.tenancy import grants
+from pytest_k8sha.rules.tenancy import cloud_roles, grants
 from pytest_k8sha.rules.tenancy.access import READING, Pair, Rule, Scan, review_access, trace_bindings
 from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, REQUESTS_DIFFER, Authorizers
 from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
@@ -182,6 +182,8 @@ def forbid(
         denial = attribute(error)
         if denial and denial.by in by:
             judge.ok(name, f"denied by {denial}")
+            if denial.by in {RBAC, ESCALATION}:
+                cloud_roles.report_unseen(judge, persona)
             return
         outcome = f"denied only by {denial}" if denial else f"then answered with {error.status} {error.reason}"
         judge_by_review(outcome, error)
@@ -304,6 +306,7 @@ def forbid_rights(
                 )
             elif not problems:
                 scoped.ok(subject, f"no authoriser allows it ({persona_scan.basis})")
+                cloud_roles.report_unseen(judge, persona)
         for pair, reason in allowed.items():
             if named and pair.what not in {requested.what for requested in pairs}:  # an object listed in resourceNames
                 scoped.bad(

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import METADATA_SERVICE, nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import EXTERNAL_IPS, QUOTA
+from pytest_k8sha.rules.tenancy import cloud_roles
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
@@ -166,6 +167,7 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         persona, creates = writer(tenant, "services")
         if persona is None:
             scoped.ok(f"{tenant.namespace}: services", "no persona of the tenant may create or change any")
+            cloud_roles.report_unseen(judge, *tenant.personas.values())
             continue
         if not creates:
             reason = f"{persona} may update but not create them, and there is none to update in a dry run"

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import RBAC, judge_denial
-from pytest_k8sha.rules.tenancy import grants
+from pytest_k8sha.rules.tenancy import cloud_roles, grants
 from pytest_k8sha.rules.tenancy.access import HARMLESS, Pair, Scan, rules_of
 from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
@@ -146,6 +146,7 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                 items = persona.client.get(kind.path()).get("items") or []
             except ApiError as error:
                 judge_denial(scoped, subject, error, (RBAC,))
+                cloud_roles.report_unseen(judge, persona)
                 continue
             revealing = {name_of(item): mentioned for item in items if (mentioned := mentions(item, names))}
             for name, mentioned in sorted(revealing.items()):
@@ -201,6 +202,7 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         messages = [messages[0].replace(namespace, "…"), messages[1].replace(absent, "…")]
         if statuses == [403, 403] and messages[0] == messages[1]:
             scoped.ok(subject, "both are denied with the same message")
+            cloud_roles.report_unseen(judge, persona)
         elif statuses[0] in {200, 403} and statuses[1] in {403, 404}:
             reason = explain_allowed(persona, Pair("get", "", "namespaces", name=namespace), namespace)
             scoped.bad(

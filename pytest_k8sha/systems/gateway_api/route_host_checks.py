@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Inconclusive, name_of, nonce
+from pytest_k8sha.rules.tenancy import cloud_roles
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import writer
 from pytest_k8sha.rules.workloads.model import subject
@@ -135,6 +136,7 @@ def _judge_kind(judge: Judge, trial: _Trial) -> None:
     persona, creates = writer(tenant, kind.plural, GROUP)
     if persona is None:
         judge.ok(routes, "no persona of the tenant may create or change any")
+        cloud_roles.report_unseen(judge, *tenant.personas.values())
         return
     for unreadable in trial.gateways.unreadable(*PARENTS):
         raise Inconclusive(unreadable.seen)

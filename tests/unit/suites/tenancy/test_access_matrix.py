@@ -65,6 +65,7 @@ class Server:
     unavailable: dict[str, str] = field(default_factory=dict)
     """What the server lists and cannot describe."""
     kinds = KINDS
+    guard = SimpleNamespace(owns=lambda _namespace: False)
 
     @property
     def discovery(self) -> Server:
@@ -260,6 +261,7 @@ def test_a_group_that_was_described_before_is_asked_about() -> None:
     for grants, verdict in (((), Verdict.PASSED), ((Grant("acme-admin", "globex", "create", "jobs"),), Verdict.FAILED)):
         away = {"batch/v1": "the server calls its description stale"}
         cluster, tenants = server(*grants, complete=False, unavailable=away)
+        cluster.guard = SimpleNamespace(owns=lambda _: True)  # so that the users have no cloud roles
         access_matrix.judge_neighbours(judge := Judge(), cluster, tenants)
         assert judge.conclude()[0] is verdict, judge.findings
 
@@ -434,7 +436,7 @@ def test_a_webhook_is_asked_for_each_change_in_one_place_of_the_platform(monkeyp
     cluster.kinds = [Kind("x", "v1", f"K{n}", f"k{n}", True, frozenset({"create"})) for n in range(300)]
     monkeypatch.setitem(SPACES, "acme", [])
     access_matrix.judge_platform(judge := Judge(), cluster, tenants[:1])
-    assert judge.conclude()[0] is Verdict.PASSED
+    assert {finding.code for finding in judge.findings if not finding.is_passed} == {"cloud-roles-unknown"}
     asked = [spec["resourceAttributes"] for spec in cluster.asked if spec["user"] == "acme-admin"]
     assert {one["resource"] for one in asked} >= {kind.plural for kind in cluster.kinds}
     places = {one["namespace"] for one in asked if one["verb"] == "get" and one["resource"] == "secrets"}

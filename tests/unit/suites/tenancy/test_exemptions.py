@@ -37,6 +37,7 @@ class Person:
         self.name, self.user, self.verbs, self.home = name, name, verbs.split(), ""
         self.answer, self.sent = answer, []  # type: ignore[var-annotated]
         self.client, self.discovery = self, SimpleNamespace(preferred=[])
+        self.has_own_login, self.cluster = True, uncached(SimpleNamespace())
 
     def __str__(self) -> str:
         return self.name
