@@ -41,4 +41,4 @@ Rollout.argoproj.io:
   claims:
   - {at: *services, resource: "the Service {name}", effect: the controller accepts only one of the Rollouts}
   limits:
-  - {at: spec, less: minReadySeconds, than: progressDeadlineSeconds, defaults: [0, 600], severity: error, effect: *invalid}
+  - {at: spec, less: minReadySeconds, than: progressDeadlineSeconds, defaults: [0, 600], zero_is_limit: true, severity: error, effect: *invalid}

@@ -7,8 +7,8 @@ Certificate.cert-manager.io:
   - {at: spec.secretName, resource: "the Secret {name}", effect: only one of the certificates is stored}
   limits:
   - {at: "spec[secretName]", less: renewBefore, than: duration, defaults: [null, 2160h], severity: error, effect: &refused cert-manager refuses it}
-  - {at: spec, less: 1h, than: duration, or_equal: true, severity: error, effect: *refused}
-  - {at: spec, less: 5m, than: renewBefore, or_equal: true, severity: error, effect: *refused}
+  - {at: spec, less: 1h, than: duration, or_equal: true, zero_is_limit: true, severity: error, effect: *refused}
+  - {at: spec, less: 5m, than: renewBefore, or_equal: true, zero_is_limit: true, severity: error, effect: *refused}
 Issuer.cert-manager.io:
   references:
   - {at: spec.ca.secretName, to: Secret, effect: *none}

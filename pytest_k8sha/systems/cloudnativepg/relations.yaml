@@ -73,6 +73,7 @@ Cluster.postgresql.cnpg.io:
   - at: spec
     less: smartShutdownTimeout
     than: stopDelay
+    defaults: [180, 1800]
     effect: the smart shutdown is skipped, and clients are disconnected at once
 ScheduledBackup.postgresql.cnpg.io:
   schedules:

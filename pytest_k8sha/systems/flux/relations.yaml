@@ -28,7 +28,10 @@ HelmRelease.helm.toolkit.fluxcd.io:
   claims:
   - at: spec.releaseName
     resource: the Helm release {name}
-    within: {metadata.namespace: "", spec.storageNamespace: "", spec.kubeConfig: ""}
+    within:
+      "{spec[storageNamespace].storageNamespace,metadata.namespace}": ""
+      spec.kubeConfig: ""
+      "[spec.kubeConfig].metadata.namespace": ""  # Secrets of one name in two namespaces may lead to two clusters
     effect: each overwrites the other's release
 GitRepository.source.toolkit.fluxcd.io OCIRepository.source.toolkit.fluxcd.io HelmRepository.source.toolkit.fluxcd.io Bucket.source.toolkit.fluxcd.io:
   references:

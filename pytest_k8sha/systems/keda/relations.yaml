@@ -1,6 +1,6 @@
 ScaledObject.keda.sh ScaledJob.keda.sh:
   schedules:
-  - {at: "spec.triggers[type=cron].metadata.{start,end}", severity: error, effect: the trigger fails}
+  - {at: "spec.triggers[type=cron].metadata.{start,end}", descriptors: false, severity: error, effect: the trigger fails}
   references:
   - at: spec.triggers[].authenticationRef.name
     to: TriggerAuthentication.keda.sh ClusterTriggerAuthentication.keda.sh
@@ -8,7 +8,14 @@ ScaledObject.keda.sh ScaledJob.keda.sh:
     effect: the trigger has no credentials
 ScaledObject.keda.sh:
   limits:
-  - {at: "spec[triggers]", less: minReplicaCount, than: maxReplicaCount, or_equal: true, defaults: [0, 100], severity: error, effect: KEDA refuses it}
+  - at: spec[triggers]
+    less: minReplicaCount
+    than: maxReplicaCount
+    or_equal: true
+    defaults: [0, 100]
+    zero_is_limit: true
+    severity: error
+    effect: KEDA refuses it
   - at: spec[triggers][!minReplicaCount=0]  # KEDA compares with 1 if the minimum is written as 0
     less: idleReplicaCount
     than: minReplicaCount
@@ -20,7 +27,7 @@ ScaledObject.keda.sh HorizontalPodAutoscaler.autoscaling:
   - at: "[!metadata.ownerReferences][!metadata.annotations.'scaledobject.keda.sh/transfer-hpa-ownership'][!metadata.annotations.'validations.keda.sh/hpa-ownership'=false].spec.scaleTargetRef.name"
     resource: the workload {name}
     within: {metadata.namespace: "", spec.scaleTargetRef.kind: Deployment}
-    effect: neither autoscaler scales it
+    effect: KEDA refuses a ScaledObject that is created second, and otherwise neither autoscaler scales the workload
 TriggerAuthentication.keda.sh:
   references:
   - {at: "spec.secretTargetRef[].name", to: Secret, effect: the trigger has no credentials}

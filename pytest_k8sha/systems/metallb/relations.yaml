@@ -8,4 +8,5 @@ BGPPeer.metallb.io:
   references:
   - {at: spec.bfdProfile, to: BFDProfile.metallb.io, together: true, effect: &rejected MetalLB rejects the configuration}
   limits:
-  - {at: spec, less: keepaliveTime, than: holdTime, or_equal: true, severity: error, effect: *rejected}
+  - {at: spec, less: keepaliveTime, than: holdTime, or_equal: true, zero_is_limit: true, severity: error, effect: *rejected}
+  - {at: spec, less: 3s, than: holdTime, or_equal: true, severity: error, effect: *rejected}

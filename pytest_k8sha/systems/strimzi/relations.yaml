@@ -44,6 +44,7 @@ Kafka.kafka.strimzi.io:
     less: "'transaction.state.log.min.isr'"
     than: "'transaction.state.log.replication.factor'"
     or_equal: true
+    defaults: [2, 3]
     effect: transactions may fail
   - at: spec.kafka
     less: config.'offsets.topic.replication.factor'

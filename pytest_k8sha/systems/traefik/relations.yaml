@@ -7,7 +7,7 @@ IngressRoute.traefik.io:
     requires: spec[!externalName].ports[].{port,name}
     effect: *dropped
   - {at: "spec.routes[].middlewares[].name", to: Middleware.traefik.io, effect: *dropped}
-  - {at: spec.tls.options.name, to: TLSOption.traefik.io, built_in: [default], effect: the route does not get these options}
+  - {at: spec.tls.options.name, to: TLSOption.traefik.io, built_in: [default], effect: Traefik closes every TLS connection for the route's host}
   - {at: spec.tls.secretName, to: Secret, effect: clients get the default certificate}
 IngressRouteTCP.traefik.io:
   references:

@@ -74,6 +74,8 @@ class Evaluation:
     findings: list[Finding] = field(default_factory=list)
     unresolved: list[Link] = field(default_factory=list)
     checked: list[Object] = field(default_factory=list)
+    conflicts: set[tuple[int, int, tuple[str | int, ...]]] = field(default_factory=set)
+    """The reported claims, by their two objects and their field. Kubernetes and a system can declare the same one."""
 
     def add(self, relation: Relation, at: FieldPath, problem: Problem, name: str = "") -> None:
         general = next((rule for rule in _RULES.values() if rule == relation.rule), _RULES[type(relation)])
@@ -134,6 +136,8 @@ def _amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) ->
     elif isinstance(relation, Schedule):
         for value, at, _ in (match for match in fields if not _NO_VALUE.search(str(match.value))):
             try:
+                if str(value).lstrip().startswith("@") and not relation.descriptors:
+                    raise cron.CronError(f"its controller does not accept a descriptor such as {value}")
                 cron.parse(str(value), relation.fields)
             except cron.CronError as error:
                 remedy = f"write {'second, ' * (relation.fields == 6)}minute, hour, day, month and day of the week"
@@ -156,6 +160,11 @@ def _claims(claim: Claim, fields: Sequence[tuple[Manifest, Field]], result: Eval
         context = (_text(manifest.data, path, default) for path, default in claim.within.items())
         owner = owners.setdefault((str(value), *context), manifest)
         if owner.ref != manifest.ref and value and "$" not in str(value):
+            conflict = (id(owner), id(manifest), at.path)
+            if conflict in result.conflicts:
+                continue
+            result.conflicts.add(conflict)
+
             resource = claim.resource.replace("{name}", str(value))
             message = f"{owner.ref} also claims {resource}, so {claim.effect}"
             result.add(claim, at, ("claimed-twice", message, "change or remove one of the two"), str(value))
@@ -183,11 +192,11 @@ def _operand(root: Field, path: str, default: object) -> tuple[float | None, str
 
 
 def _limits(limit: Limit, fields: Sequence[Field], result: Evaluation) -> None:
-    """An upper bound of 0 means that there is none, unless 0 is its declared default."""
+    zero_is_limit = limit.zero_is_limit or limit.defaults[1] == 0
     for root in fields:
         operands = (_operand(root, *each) for each in zip((limit.less, limit.than), limit.defaults, strict=True))
         (low, less, low_at), (high, than, high_at) = operands
-        if low is None or high is None or (high == 0 and limit.defaults[1] != 0) or not (at := low_at or high_at):
+        if low is None or high is None or (high == 0 and not zero_is_limit) or not (at := low_at or high_at):
             continue
         result.checked.append(at.obj)
         if low * limit.factor > high or (low * limit.factor == high and not limit.or_equal):

@@ -34,6 +34,7 @@ CronJob.batch:
     less: "10"
     than: startingDeadlineSeconds
     or_equal: true
+    zero_is_limit: true
     effect: the controller may miss the deadline and skip the job
 RoleBinding.rbac.authorization.k8s.io ClusterRoleBinding.rbac.authorization.k8s.io:
   references:

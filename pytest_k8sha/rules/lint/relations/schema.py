@@ -73,13 +73,14 @@ class Claim(Relation):
 class Limit(Relation):
     """In each mapping ``at``, ``less`` times ``factor`` must be below ``than``. Each is the path of a number, a
     duration or a schedule, or a constant. ``defaults`` has their two defaults. A ``than`` of 0 means no limit, unless
-    0 is its default."""
+    0 is its default or ``zero_is_limit`` is set."""
 
     less: str
     than: str
     or_equal: bool = False
     factor: float = 1
     defaults: Sequence[str | int | None] = (None, None)
+    zero_is_limit: bool = False
 
 
 @dataclass(kw_only=True, eq=False)
@@ -97,6 +98,8 @@ class Schedule(Relation):
     """The field is a cron expression with five ``fields``, or with six, of which the first is the second."""
 
     fields: int = 5
+    descriptors: bool = True
+    """Whether the controller also accepts schedules such as ``@daily``."""
 
 
 _SECTIONS = {"references": Reference, "claims": Claim, "limits": Limit, "quorums": Quorum, "schedules": Schedule}

@@ -23,6 +23,10 @@ VERSIONS = {
     "KafkaNodePool": "kafka.strimzi.io/v1",
     "HorizontalPodAutoscaler": "autoscaling/v2",
     "IngressRoute": "traefik.io/v1alpha1",
+    "BGPPeer": "metallb.io/v1beta2",
+    "CronJob": "batch/v1",
+    "Kafka": "kafka.strimzi.io/v1",
+    "Rollout": "argoproj.io/v1alpha1",
     "ScaledObject": "keda.sh/v1alpha1",
     "ExternalSecret": "external-secrets.io/v1",
     **dict.fromkeys(["ClusterPropagationPolicy", "ClusterOverridePolicy"], "policy.karmada.io/v1alpha1"),
@@ -86,6 +90,20 @@ def scaled(**counts):
     )
 
 
+def release(namespace, **spec):
+    return obj("HelmRelease", "web", namespace, spec={"releaseName": "web", **spec})
+
+
+def peer(**timers):
+    return obj("BGPPeer", "router", spec=timers)
+
+
+def cron_job(**spec):
+    pod = {"restartPolicy": "Never", "containers": [{"name": "report", "image": "report:1"}]}
+    job = {"spec": {"template": {"spec": pod}}}
+    return obj("CronJob", "report", spec={"schedule": "0 3 * * *", "jobTemplate": job, **spec})
+
+
 def lint(*objects, also=()):
     texts = [files.Text("app/a.yaml", "\n---\n".join(map(json.dumps, objects))), *also]
     return linter.lint(files.Texts(texts))
@@ -106,7 +124,23 @@ SERVICE = obj("Service", "web", spec={"ports": [{"name": "http", "port": 80, "ta
 TARGET = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
 AUTOSCALER = obj("HorizontalPodAutoscaler", "web", spec={"scaleTargetRef": TARGET, "maxReplicas": 4})
 
+ONE_TRANSACTION_REPLICA = {"kafka": {"config": {"transaction.state.log.replication.factor": 1}}}
+REMOTE = {"storageNamespace": "helm", "kubeConfig": {"secretRef": {"name": "kubeconfig"}}}
+
 MISTAKES = [
+    ("warning contradiction:stopDelay", obj("Cluster", "orders", spec={"stopDelay": 90})),
+    (
+        "warning contradiction:transaction.state.log.replication.factor",
+        obj("Kafka", "events", spec=ONE_TRANSACTION_REPLICA),
+    ),
+    ("error contradiction:keepaliveTime", peer(holdTime="0s", keepaliveTime="10s")),
+    ("error contradiction:holdTime", peer(holdTime="2s")),
+    ("error contradiction:minReplicaCount", scaled(minReplicaCount=1, maxReplicaCount=0)),
+    ("error contradiction:renewBefore", certificate(renewBefore="0s")),
+    ("error contradiction:progressDeadlineSeconds", obj("Rollout", "web", spec={"progressDeadlineSeconds": 0})),
+    ("warning contradiction:startingDeadlineSeconds", cron_job(startingDeadlineSeconds=0)),
+    ("warning claimed-twice:web", release("shop", storageNamespace="helm"), release("bank", storageNamespace="helm")),
+    ("warning claimed-twice:web", release("shop"), release("bank", storageNamespace="shop")),
     ("error missing-field:orders", BACKUP, WITH_PLUGIN),
     ("error missing-field:orders", backup(method="volumeSnapshot"), WITH_STORE),
     ("error missing-field:orders", backup(method="plugin", pluginConfiguration={"name": "archive"}), WITH_STORE),
@@ -158,6 +192,9 @@ MISTAKES = [
     ),
 ]
 CORRECT = {
+    "BGP without keepalives": [peer(holdTime="0s", keepaliveTime="0s")],
+    "releases in their own namespaces": [release("shop"), release("bank")],
+    "releases behind two kubeconfigs": [release("shop", **REMOTE), release("bank", **REMOTE)],
     "the default backup method": [BACKUP, WITH_STORE],
     "a backup by a plugin": [backup(method="plugin", pluginConfiguration={"name": "archive"}), WITH_PLUGIN],
     "a backup method in a variable": [backup(method="${METHOD}"), WITH_PLUGIN],
@@ -205,6 +242,18 @@ def test_a_mistake_is_reported_once(case):
 @pytest.mark.parametrize("name", CORRECT)
 def test_correct_manifests_have_no_finding(name):
     assert found(lint(*CORRECT[name])) == []
+
+
+@pytest.mark.parametrize(("start", "is_refused"), [("@hourly", True), ("0 * * * *", False)])
+def test_keda_takes_no_cron_descriptor(start, is_refused):
+    result = lint(scaled(triggers=[{"type": "cron", "metadata": {"start": start, "end": "30 * * * *"}}]))
+    assert any(finding.rule.id == "LNT-120" for finding in result.findings) == is_refused
+
+
+def test_two_autoscalers_are_reported_once_next_to_keda():
+    """Kubernetes and KEDA both declare this claim, with different effects."""
+    second = obj("HorizontalPodAutoscaler", "other", spec=AUTOSCALER["spec"])
+    assert found(lint(AUTOSCALER, second, scaled(scaleTargetRef={"name": "worker"}))) == ["warning claimed-twice:web"]
 
 
 def test_a_target_without_a_sign_of_a_mistake_is_unknown():
