@@ -162,6 +162,9 @@ class ActingFailed(RequestError):
     """The request was not sent, because the identity that should send it could not be assumed."""
 
 
+LOGIN_REMEDY = "log in again or create a new kubeconfig: the token or client certificate has expired or was revoked"
+
+
 class ApiError(RequestError):
     """The server's answer had a status of 400 or more. ``reason`` and ``message`` are those of its Status object."""
 
@@ -185,7 +188,11 @@ class ApiError(RequestError):
         self.retry_after = retry_after
         # 404 and 409 are what a cluster says while it converges; 429 and 5xx while it is busy or half up.
         self.retryable = status in {404, 409, 429} or status >= 500
-        super().__init__(f"{method} {path} was answered with {status} {reason}: {message}")
+
+        # An admission policy that answers with 401 gives causes. Behind a proxy path, the 401 may be the service's.
+        is_login_rejected = status == 401 and not self.details.get("causes") and "proxy" not in path.split("/")
+        remedy = LOGIN_REMEDY if is_login_rejected else None
+        super().__init__(f"{method} {path} was answered with {status} {reason}: {message}", remedy=remedy)
 
     @property
     def why(self) -> str:
