@@ -5,13 +5,12 @@ from __future__ import annotations
 import http.client
 import io
 import socket
-import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, trust_store
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
@@ -62,7 +61,7 @@ def ask(
     link = _connected(host, connection.port, deadline)
     try:
         if secure:
-            context = ssl.create_default_context()
+            context = trust_store.client_context()
             context.set_alpn_protocols(["http/1.1"])
             link.settimeout(_left(deadline))
             link = context.wrap_socket(link, server_hostname=host)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import base64
 import json
-import ssl
 from collections.abc import Callable, Mapping
 from http.client import HTTPException
 from typing import Any, TypeVar
@@ -17,7 +16,7 @@ from urllib.parse import quote_plus, urlencode
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 from pytest_k8sha.clusters.kube.proxies import proxy_of
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, trust_store
 from pytest_k8sha.core.errors import EnvironmentFailure
 
 T = TypeVar("T")
@@ -81,7 +80,7 @@ class IdToken:
         if scheme not in {"http", "https"}:
             raise EnvironmentFailure(f"the id-token cannot be refreshed: {url} is not an HTTP or HTTPS URL")
         try:
-            context = ssl.create_default_context(cafile=self._config.get("idp-certificate-authority"), cadata=authority)
+            context = trust_store.client_context(self._config.get("idp-certificate-authority"), authority)
             proxies = {scheme: proxy} if (proxy := proxy_of(url)) else {}
             opener = build_opener(ProxyHandler(proxies), HTTPSHandler(context=context))
             body = urlencode(form).encode() if form else None

@@ -18,6 +18,8 @@ from typing import Any
 from urllib3 import HTTPConnectionPool, HTTPSConnectionPool, PoolManager
 from urllib3.util.ssl_ import create_urllib3_context
 
+from pytest_k8sha.core import trust_store
+
 _TRUSTED = ("ca_certs", "ca_cert_dir", "ca_cert_data")
 """Options of urllib3, in the order in which ``load_verify_locations`` takes them."""
 _OWN = ("cert_file", "key_file", "key_password")
@@ -88,6 +90,7 @@ def _context(trusted: tuple[Any, ...], client: tuple[Any, ...], checks: tuple[An
         context.load_verify_locations(*trusted)
     else:
         context.load_default_certs()  # urllib3 does this only for contexts that it created
+        trust_store.fill_if_empty(context)
     if client[0]:
         context.load_cert_chain(*client)
     return context

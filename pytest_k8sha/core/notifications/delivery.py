@@ -7,7 +7,6 @@ import hmac
 import html
 import json
 import smtplib
-import ssl
 import urllib.request
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
@@ -19,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote, urlencode
 
 from pytest_k8sha import __version__
-from pytest_k8sha.core import clock, wait
+from pytest_k8sha.core import clock, trust_store, wait
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.safety.redact import Redactor
 
@@ -142,7 +141,7 @@ def _mail(receiver: Receiver, notification: Notification, timeout: float) -> Non
     domain = sender.partition("@")[2]
     message["Message-ID"] = make_msgid(domain=domain)
     message.set_content(notification.plain(), cte="quoted-printable")
-    context, encrypted = ssl.create_default_context(), url.scheme == "smtps"
+    context, encrypted = trust_store.client_context(), url.scheme == "smtps"
     connect = partial(smtplib.SMTP_SSL, context=context) if encrypted else partial(smtplib.SMTP)
     with closing(connect(url.hostname or "", url.port or 0, local_hostname=domain, timeout=timeout)) as smtp:
         smtp.ehlo()

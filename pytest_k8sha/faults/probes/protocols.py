@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from pytest_k8sha.clusters.kube.http_response import read
+from pytest_k8sha.core import trust_store
 from pytest_k8sha.faults.probes.sample import Outcome
 
 OWN_TROUBLE = frozenset(
@@ -364,7 +365,7 @@ def _instance(where: str, headers: Mapping[str, str], body: str) -> str:
 
 
 def _context(config: Mapping[str, Any]) -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=config["ca"] or None)
+    context = trust_store.client_context(cafile=config["ca"] or None)
     if not config["verify"]:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE

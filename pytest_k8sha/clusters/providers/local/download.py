@@ -15,6 +15,7 @@ import json
 import platform
 import re
 import shutil
+import ssl
 import sys
 import tarfile
 import urllib.error
@@ -26,7 +27,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
-from pytest_k8sha.core import files, wait
+from pytest_k8sha.core import files, trust_store, wait
 from pytest_k8sha.core.errors import ChecksumMismatch, EnvironmentFailure
 
 if TYPE_CHECKING:
@@ -168,12 +169,12 @@ def _text(url: str, size: int = _BLOCK) -> str:
 
 def _read(url: str, size: int) -> str:
     try:
-        with urllib.request.urlopen(_request(url), timeout=_TIMEOUT) as answer:  # noqa: S310 - see _request
+        with _open(url) as answer:
             raw: bytes = answer.read(size)
     except (OSError, http.client.HTTPException) as error:
         if isinstance(error, urllib.error.HTTPError):
             error.close()  # it is an answer too, with a connection
-        raise Unreachable(f"{url} cannot be read ({error})") from error
+        raise Unreachable(f"{url} cannot be read ({error})", remedy=_remedy_for(error)) from error
     return raw.decode("utf-8", "replace")
 
 
@@ -182,7 +183,7 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
     offset = part.stat().st_size if part.exists() else 0
     headers = {"Range": f"bytes={offset}-"} if offset else {}
     try:
-        with urllib.request.urlopen(_request(url, headers), timeout=_TIMEOUT) as answer:  # noqa: S310 - see _request
+        with _open(url, headers) as answer:
             resumed = answer.status == http.HTTPStatus.PARTIAL_CONTENT
             length = answer.headers.get("Content-Length")
             expected = int(length) if length else None
@@ -204,12 +205,24 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
             raise _Cut(f"{url} returned HTTP {error.code}") from error
         raise Unreachable(f"{url} returned HTTP {error.code}") from error
     except urllib.error.URLError as error:
-        raise Unreachable(f"{url} cannot be reached ({error.reason})") from error
+        raise Unreachable(f"{url} cannot be reached ({error.reason})", remedy=_remedy_for(error)) from error
     except (OSError, http.client.HTTPException) as error:
         raise _Cut(f"the download of {url} was interrupted ({error})") from error
     if expected is not None and received < expected:
         raise _Cut(f"the download of {url} was interrupted after {received} of {expected} bytes")
     return True
+
+
+def _open(url: str, headers: dict[str, str] | None = None) -> http.client.HTTPResponse:
+    request = _request(url, headers)
+    context = trust_store.client_context()
+    response: http.client.HTTPResponse = urllib.request.urlopen(request, timeout=_TIMEOUT, context=context)  # noqa: S310 - see _request
+    return response
+
+
+def _remedy_for(error: Exception) -> str | None:
+    is_untrusted = isinstance(error, urllib.error.URLError) and isinstance(error.reason, ssl.SSLCertVerificationError)
+    return trust_store.REMEDY if is_untrusted else None
 
 
 def _request(url: str, headers: dict[str, str] | None = None) -> urllib.request.Request:
