@@ -32,9 +32,8 @@ def report_unseen(judge: Judge, *personas: Persona) -> None:
             continue
 
         reason = (
-            "the cluster has a webhook authorizer, as EKS, AKS and GKE do, and what it allows this user is visible "
-            "only with the user's own login; remedy: in the tenant mapping, replace the persona with "
-            f"`{persona.role}: {{kubeconfig: FILE}}`, where FILE logs in as this user or as one with the same roles"
+            "the cluster's webhook authorizer shows them only for a real login; remedy: in the tenant mapping, write "
+            f"`{persona.role}: {{kubeconfig: FILE}}`, with the login of this user or of one with the same roles"
         )
         # Without the namespace or object of the caller's request, which differ from run to run.
         unscoped = Judge(findings=judge.findings)
