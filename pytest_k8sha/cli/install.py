@@ -39,6 +39,7 @@ IMAGE = f"localhost/k8sha:{__version__}"
 @click.option("--bucket", metavar="s3://BUCKET/PREFIX", help="Keep the records there instead of on a volume.")
 @click.option("--shards", type=click.IntRange(min=1), default=1, metavar="N", help="Pods that share the fleet.")
 @click.option("--metrics-port", type=click.IntRange(1024, 65535), metavar="PORT", help="Serve /metrics after each run.")
+@click.option("--openshift", is_flag=True, help="Leave the user and group ids to OpenShift, which refuses fixed ones.")
 @secrets_option
 @options.debug
 def install(
@@ -58,6 +59,7 @@ def install(
     shards: int,
     metrics_port: int | None,
     secrets: bool | None,
+    openshift: bool = False,
 ) -> None:
     """Print the manifests of a CronJob that runs `k8sha nightly`, with its role and its volume.
 
@@ -97,6 +99,7 @@ def install(
         metrics_port=metrics_port or 0,
         args=[*options.split(suite), *_nightly_arguments()],
         files=_files([*paths, *((path.name, path) for path in further_files)]),
+        openshift=openshift,
     )
     objects = json.loads(json.dumps(list(installation.objects())))  # shared parts would become YAML anchors
     console.say(yaml.safe_dump_all(objects, sort_keys=False, default_flow_style=None, width=110).rstrip())

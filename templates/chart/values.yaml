@@ -7,6 +7,7 @@ bucket: ""             # s3://BUCKET/PREFIX; without one the records are on a vo
 storage: 5Gi
 storageClassName: ""
 shards: 1              # above 1 it needs `bucket` and files."fleet.yaml"
+openshift: false       # leave the user and group ids to OpenShift, which refuses fixed ones
 metricsPort: 0         # serve /metrics there after each run
 args: []               # suites and further options of `k8sha nightly`
 teamLabels: []         # the label keys that name a team (default: team, owner or similar)

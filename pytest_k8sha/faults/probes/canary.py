@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters import helper_pods, pod_ids
 from pytest_k8sha.faults.probes.transition import lost_node_tolerations
 
 if TYPE_CHECKING:
@@ -49,7 +49,11 @@ def pods(cluster: Cluster, namespace: str, name: str) -> list[dict[str, Any]]:
 
 def placed(cluster: Cluster, namespace: str, name: str, *, near: str = "", timeout: float = PLACED) -> str:
     """Creates a canary and returns the node of its ready pod. Raises `WaitTimeout` and `ApiError`."""
-    cluster.resource("apps/v1", "Deployment").create(deployment(name, near=near), namespace)
+    manifest = deployment(name, near=near)
+    template = manifest["spec"]["template"]
+    template["spec"] = pod_ids.admissible(template["spec"], cluster)
+    cluster.resource("apps/v1", "Deployment").create(manifest, namespace)
+
     what = f"the canary {name} is placed and ready"
     ready = helper_pods.wait_for_selected(
         cluster, [namespace], f"{LABEL}={name}", count=1, what=what, timeout=timeout, interval=0.05

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import helper_pods, volume_cleanup
+from pytest_k8sha.clusters import helper_pods, pod_ids, volume_cleanup
 from pytest_k8sha.clusters.kube.exec_session import ExecSession
 from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.clusters.kube.objects import is_serving, name_of
@@ -122,7 +122,7 @@ def volume_store(
     spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class, "resources": size}
     claims.create({"metadata": {"name": store.name}, "spec": spec}, namespace)
     try:
-        replica_sets.create(_replica_set(store.name, image, node), namespace)
+        replica_sets.create(_replica_set(cluster, store.name, image, node), namespace)
         helper_pods.wait_for_selected(
             cluster,
             [namespace],
@@ -170,9 +170,9 @@ def pod_with_volume(claim: str, container: Object, path: str, group: object) -> 
     }
 
 
-def _replica_set(name: str, image: str, node: str) -> Object:
+def _replica_set(cluster: Cluster, name: str, image: str, node: str) -> Object:
     container = {"image": image, "command": ["sh", "-c", "exec sleep 86400"]}
     pod = pod_with_volume(name, container, "/data", SECURITY["runAsUser"])
     pod |= {"affinity": _affinity("In", node), "tolerations": lost_node_tolerations(0)}
-    template = {"metadata": {"labels": {_LABEL: name}}, "spec": pod}
+    template = {"metadata": {"labels": {_LABEL: name}}, "spec": pod_ids.admissible(pod, cluster)}
     return {"metadata": {"name": name}, "spec": {"selector": {"matchLabels": {_LABEL: name}}, "template": template}}

@@ -34,6 +34,7 @@ class Installation:
     metrics_port: int = 0
     args: Sequence[str] = ()
     files: Mapping[str, str] = field(default_factory=dict)
+    openshift: bool = False
 
     def objects(self) -> Iterator[Object]:
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}
@@ -80,7 +81,9 @@ class Installation:
         if FLEET in self.files:
             volumes["/kube"] = {"name": "kubeconfig", "secret": {"secretName": f"{self.name}-kubeconfig"}}
         mounts = [{"name": volume["name"], "mountPath": path} for path, volume in volumes.items()]
-        identity = dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"), USER)
+
+        # OpenShift assigns ids from the namespace's range, and refuses others. Elsewhere the volume needs fsGroup.
+        identity = {} if self.openshift else dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"), USER)
         return {
             "serviceAccountName": self.name,
             "automountServiceAccountToken": FLEET not in self.files,

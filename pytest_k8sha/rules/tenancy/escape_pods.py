@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters import helper_pods, pod_ids
 from pytest_k8sha.clusters.helper_pods import create as create
 from pytest_k8sha.clusters.kube.execute import Executed, execute
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -73,7 +73,10 @@ def pod(
     }
     if node:
         spec["nodeSelector"] = {HOST: node}
-    return pod_variants.pod(tenant, name=nonce("run"), containers=[main_container], **spec)
+
+    manifest = pod_variants.pod(tenant, name=nonce("run"), containers=[main_container], **spec)
+    manifest["spec"] = pod_ids.admissible(manifest["spec"], tenant.cluster)
+    return manifest
 
 
 def await_ready(cluster: Cluster, pods: Sequence[Manifest], timeout: float = START_DEADLINE) -> list[Manifest]:

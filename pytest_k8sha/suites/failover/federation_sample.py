@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters import pod_ids
 from pytest_k8sha.clusters.identity import distinct
 from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core import clock
@@ -67,7 +68,8 @@ class Sample:
             "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
         }
         security = {"runAsNonRoot": True, "runAsUser": 65535, "seccompProfile": {"type": "RuntimeDefault"}}
-        template = {"metadata": {"labels": labels}, "spec": {"securityContext": security, "containers": [container]}}
+        pod = pod_ids.admissible({"securityContext": security, "containers": [container]}, *self.members.values())
+        template = {"metadata": {"labels": labels}, "spec": pod}
         spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
         data = {"revision": nonce("revision"), "cluster": "none"}
         paused = {} if runs else {"paused": True}

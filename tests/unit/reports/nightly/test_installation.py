@@ -75,6 +75,7 @@ def test_mistakes_show_before_the_first_night(options: list[str], message: str) 
     ("options", "values"),
     [
         ("", ""),
+        ("--openshift", "--set openshift=true"),
         (
             "-- --team-label=squad --team-pages --notify-team=data=env:DATA_URL --team-link=https://example.com/x",
             "--set teamLabels={squad},teamPages=true,teamReceivers.data=DATA_URL,teamLink=https://example.com/x",
@@ -91,3 +92,11 @@ def test_the_chart_renders_the_same_objects(options: str, values: str) -> None:
     Path("role.yaml").write_text(printed("rbac --tenants tenants.yaml"))
     command = ["helm", "template", "k8sha", CHART, "--namespace=k8sha", "--kube-version=1.34.0", *values.split()]
     assert by_kind(processes.run(command, timeout=120).stdout) == by_kind(printed(f"install {options}"))
+
+
+@pytest.mark.parametrize(("options", "ids"), [("", {"runAsUser", "runAsGroup", "fsGroup"}), ("--openshift", set())])
+def test_openshift_assigns_the_ids(options: str, ids: set[str]) -> None:
+    """Its default SecurityContextConstraints refuse ids outside the namespace's range."""
+    job = by_kind(printed(f"install {options}"))["CronJob"]["spec"]["jobTemplate"]["spec"]
+
+    assert job["template"]["spec"]["securityContext"].keys() == {"runAsNonRoot", "seccompProfile", *ids}

@@ -38,6 +38,8 @@ def manifest(name: str) -> Object:
 class Pods:
     """A cluster and its Pod resource. Each read of a pod takes the next of ``statuses``; the last one repeats."""
 
+    kinds = ()
+
     def __init__(self, *statuses: Object | Exception) -> None:
         self.statuses = statuses
         self.stored: dict[str, Object] = {}

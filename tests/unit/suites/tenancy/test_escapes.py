@@ -104,8 +104,9 @@ def test_a_refusal_by_the_old_label_is_not_believed(leaps: None) -> None:
         if refusals:
             raise refusals.pop()
 
-    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(create=create))
-    tenant: Any = SimpleNamespace(namespace="acme", expects=SimpleNamespace(labels={"app": "a"}, registries=[]))
+    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(create=create), kinds=[])
+    expects = SimpleNamespace(labels={"app": "a"}, registries=[])
+    tenant: Any = SimpleNamespace(cluster=cluster, namespace="acme", expects=expects)
     process_isolation._await_relabelled(cluster, tenant, "agnhost")
     assert refusals == []
 
