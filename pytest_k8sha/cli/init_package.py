@@ -15,13 +15,13 @@ _TOKEN = {"github": "${{ secrets.K8SHA_TOKEN }}", "gitlab": "${K8SHA_TOKEN}"}
 """How a workflow of each CI system refers to the secret K8SHA_TOKEN."""
 
 
-def choose(given: str | None, installed: str, system: str) -> tuple[str, list[str]]:
+def choose(package: str | None, installed: str, system: str) -> tuple[str, list[str]]:
     """Returns the pip requirement for the workflow, and notes for the user. No workflow can be written if it is empty.
 
-    ``given`` is the value of ``--package``, and ``installed`` the requirement of the running copy.
+    ``package`` is the value of ``--package``, and ``installed`` the requirement of the running copy.
     """
-    if given:
-        return given, _notes(given, system)
+    if package:
+        return package, _notes(package, system)
 
     if not installed:
         return "", ["no workflow: CI cannot install this copy of pytest-k8sha; name a wheel or a Git URL in --package"]
@@ -66,9 +66,9 @@ def _notes(requirement: str, system: str) -> list[str]:
 
 def _url_of(requirement: str) -> SplitResult:
     """Returns the URL in a requirement such as ``NAME @ URL``. Its parts are empty if there is no valid one."""
-    found = _URL.search(requirement)
+    match = _URL.search(requirement)
     try:
-        return urlsplit(found[0] if found else "")
+        return urlsplit(match[0] if match else "")
     except ValueError:  # pip reports it
         return urlsplit("")
 
