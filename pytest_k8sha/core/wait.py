@@ -6,11 +6,14 @@ import queue
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
-from typing import TypeVar
+from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.condition_source import expression, operand
 from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
+
+if TYPE_CHECKING:
+    from tenacity import RetryCallState
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -48,31 +51,59 @@ def eventually(
     two seconds, whichever is less, and the server's Retry-After is honoured. Raises `WaitTimeout` with the last
     observation.
     """
+    import tenacity  # on first use, so that a command that never waits does not import it
+
     deadline = clock.Deadline(timeout)
-    longest = max(interval, min(interval * 10, 2.0))
-    attempts = 0
-    while True:
-        attempts += 1
-        error: Exception | None = None
-        try:
-            value = probe()
-        except (WaitTimeout, WaitFailed) as raised:
-            raise raised.with_traceback(None)  # noqa: B904 - the frames of a wait within the probe are noise
-        except (AssertionError, K8shaError) as raised:
-            if not isinstance(raised, AssertionError) and not raised.retryable:
-                raise
-            error = raised
-        if error is None and accept(value):
-            return value
-        if deadline.passed:
-            break
-        report_wait(what, deadline)
-        grown = min(interval * growth ** min(attempts - 1, 20), longest)
-        clock.pause(min(max(grown, getattr(error, "retry_after", None) or 0.0), deadline.left))
-    last = (str(error) or repr(error)) if error else describe(value)
-    compared = operand(probe) if not (what or error) and describe is repr else ""
-    name = what or expression(probe)
-    raise WaitTimeout(name, waited=deadline.spent, attempts=attempts, last=compared[:LONGEST] or last) from error
+    longest_interval = max(interval, min(interval * 10, 2.0))
+    backoff = tenacity.wait_exponential(multiplier=interval, exp_base=growth, max=longest_interval)
+
+    def next_pause(state: RetryCallState) -> float:
+        retry_after = getattr(_error_of(state), "retry_after", None) or 0.0
+        pause = max(backoff(state), retry_after)
+        return min(pause, deadline.left)
+
+    def last_observation(state: RetryCallState) -> str:
+        error = _error_of(state)
+        if error is not None:
+            return str(error) or repr(error)
+
+        # For `lambda: ready == 3`, the value of `ready` says more than False.
+        compared = operand(probe) if not what and describe is repr else ""
+        if compared:
+            return compared[:LONGEST]
+        return describe(state.outcome.result()) if state.outcome else ""
+
+    def give_up(state: RetryCallState) -> NoReturn:
+        last = last_observation(state)
+        condition = what or expression(probe)
+        error = WaitTimeout(condition, waited=deadline.spent, attempts=state.attempt_number, last=last)
+        raise error from _error_of(state)
+
+    retrying = tenacity.Retrying(
+        retry=tenacity.retry_if_exception(_is_retryable) | tenacity.retry_if_result(lambda value: not accept(value)),
+        stop=lambda _: deadline.passed,
+        wait=next_pause,
+        before_sleep=lambda _: report_wait(what, deadline),
+        sleep=clock.pause,
+        retry_error_callback=give_up,
+    )
+    try:
+        return retrying(probe)
+    except (WaitTimeout, WaitFailed) as error:
+        raise error.with_traceback(None)  # noqa: B904 - the frames of tenacity and of a nested wait are noise
+
+
+def _error_of(state: RetryCallState) -> BaseException | None:
+    """Returns the exception of the last attempt, if it raised one."""
+    return state.outcome.exception() if state.outcome else None
+
+
+def _is_retryable(error: BaseException) -> bool:
+    if isinstance(error, (WaitTimeout, WaitFailed)):  # a wait inside the probe has already had its time
+        return False
+    if isinstance(error, AssertionError):
+        return True
+    return isinstance(error, K8shaError) and error.retryable
 
 
 def wait_at_most(

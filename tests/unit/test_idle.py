@@ -13,7 +13,7 @@ from pytest_k8sha.core import processes
 ROOT = str(Path(__file__).parents[2])
 HEAVY = {
     *("kubernetes", "yaml", "pydantic", "urllib3", "jinja2", "rich", "psutil", "cryptography"),
-    *("filelock", "platformdirs", "promql_parser", "rfc8785"),
+    *("filelock", "platformdirs", "promql_parser", "rfc8785", "tenacity"),
 }
 
 SPY = """
