@@ -8,6 +8,7 @@ import signal
 import sys
 from contextlib import contextmanager
 from dataclasses import dataclass
+from importlib.util import find_spec
 from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING
@@ -128,6 +129,16 @@ def outside(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 def nothing_outside(outside: Path) -> Iterator[None]:
     """Fails a test during which an address outside was to be dialled."""
     with boundary.nothing_refused(outside):
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def shell_parser() -> Iterator[None]:
+    """Skips each test that parses a shell script, if tree-sitter has no wheel for this platform."""
+    with pytest.MonkeyPatch.context() as patch:
+        if find_spec("tree_sitter") is None:
+            target = "pytest_k8sha.rules.lint.containers.shell_syntax.has_parser"
+            patch.setattr(target, lambda: pytest.skip("not run: tree-sitter is not installed"))
         yield
 
 

@@ -176,6 +176,7 @@ def test_time_stamps(tsa: str) -> None:
 
 def test_compliance_trestle_imports_and_validates_the_oscal() -> None:
     """Of a real drill with withheld names, a failed drill, a killed one, and an ordinary run."""
+    pytest.importorskip("trestle", reason="compliance-trestle is not installed: it has no wheels for Python 3.15")
     write_drill(Path("failed"), rto=(70, 71))
     write_drill(Path("killed"), status="crashed")
     report_sample.write(Path("run/record.jsonl"))

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Hashable
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import orjson
-
 from pytest_k8sha.clusters.kube.objects import controller
-from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core import fast_json, garbage_collection
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Impact
 
@@ -118,8 +115,8 @@ class Compactor:
                 item["metadata"].pop("managedFields", None)
             for entry in item["metadata"].get("managedFields") or ():
                 entry.pop("fieldsV1", None)
-        with suppress(orjson.JSONEncodeError):  # such a page stays as it is
-            for item in page if len(page) >= 100 else ():
+        if len(page) >= 100:
+            for item in page:
                 self._share(item)
         self._parts, self._repeated = self._repeated, {}  # the other parts are unlikely to be on the next page
 
@@ -128,8 +125,7 @@ class Compactor:
         for key, value in parent.items() if type(parent) is dict else enumerate(parent):
             is_text = type(value) is str
             if is_text or type(value) in {dict, list}:
-                # JSON distinguishes 1 from True. The copy frees the large buffer of orjson.
-                content = value if is_text else orjson.dumps(value) + b" "
+                content = value if is_text else fast_json.fingerprint(value)
                 first = parts.setdefault(content, value)
                 if first is not value:
                     parent[key] = self._repeated[content] = first

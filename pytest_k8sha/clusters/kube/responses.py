@@ -8,8 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-import orjson
-
+from pytest_k8sha.core import fast_json
 from pytest_k8sha.core.errors import ApiError, TransportError
 
 if TYPE_CHECKING:
@@ -48,10 +47,9 @@ def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:
 
 
 def _parse(raw: bytes) -> Any:
-    """orjson is faster, but rounds integers beyond 64 bits, which only a proxied service can send."""
+    """The fast parser rounds integers beyond 64 bits, which only a proxied service can send."""
     if raw.startswith((b'{"kind":', b'{"apiVersion":')):
-        with suppress(ValueError):  # `json` reads more, such as half a surrogate pair
-            return orjson.loads(raw)
+        return fast_json.loads(raw)
     return json.loads(raw)
 
 

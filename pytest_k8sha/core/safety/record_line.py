@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-from contextlib import suppress
 from hashlib import sha256
 from typing import Any, TypedDict, cast
 
@@ -86,12 +85,15 @@ def canonical(raw: bytes, line: Line) -> bool:
 def _canonical_form(content: dict[str, Any]) -> bytes:
     """The much faster orjson writes the bytes of RFC 8785, except for whole floats, exponents, and the order of keys
     with characters beyond U+FFFF. Its result is used only if it has none of these."""
-    import orjson
+    from pytest_k8sha.core import fast_json
 
-    with suppress(orjson.JSONEncodeError):
-        raw = orjson.dumps(content, option=orjson.OPT_SORT_KEYS)
-        if not (_WHOLE_FLOAT.search(raw) or _EXPONENT.search(raw) or (not raw.isascii() and _ASTRAL.search(raw))):
+    raw = fast_json.sorted_dumps(content)
+    if raw is not None:
+        has_unusual_number = _WHOLE_FLOAT.search(raw) or _EXPONENT.search(raw)
+        has_astral_character = not raw.isascii() and _ASTRAL.search(raw)
+        if not has_unusual_number and not has_astral_character:
             return raw
+
     import rfc8785
 
     return rfc8785.dumps(content)

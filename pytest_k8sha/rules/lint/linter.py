@@ -269,6 +269,7 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
     stateful = rule_runner.run(applied, inputs)
     yield from stateful.findings
     result.unknown += stateful.unknown
+    result.skipped += [manifest.as_skipped(skipped.NO_SHELL_PARSER) for manifest in stateful.without_parser]
     # A rule about a release does not check what the release deploys.
     checked = [m for m in stateful.checked if m.kind not in skipped.RELEASES.get(m.group, ())]
     result.judged += len(checked)

@@ -11,7 +11,15 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.rules.lint import cluster_wide_policies, text_files
 from pytest_k8sha.rules.lint.api_versions import class_of
 from pytest_k8sha.rules.lint.config_files import lint_config_map
-from pytest_k8sha.rules.lint.containers import backups, container_spec, health_checks, kubectl, scripts, servers
+from pytest_k8sha.rules.lint.containers import (
+    backups,
+    container_spec,
+    health_checks,
+    kubectl,
+    scripts,
+    servers,
+    shell_syntax,
+)
 from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, source_of
 from pytest_k8sha.rules.lint.mistakes import IGNORED
@@ -55,16 +63,21 @@ def is_custom(obj: Object) -> bool:
 @dataclass
 class Outcome:
     """``checked`` has the manifests that a rule was applied to, and ``unknown`` the rule, subject and reason for what
-    could not be evaluated."""
+    could not be evaluated. ``without_parser`` has the manifests with shell scripts, if no parser is installed."""
 
     findings: list[LintFinding] = field(default_factory=list)
     checked: list[Manifest] = field(default_factory=list)
     unknown: list[tuple[str, str, str]] = field(default_factory=list)
+    without_parser: list[Manifest] = field(default_factory=list)
 
 
 def mistakes_of(pod: Pod) -> Iterator[Finding]:
     rules = (*CONTAINER_RULES, *catalogue().containers)
     return (mistake for container in pod.containers for rule in rules for mistake in rule(container))
+
+
+def _has_shell_script(pod: Pod) -> bool:
+    return any(script.shell for container in pod.containers for script in container.scripts)
 
 
 def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
@@ -76,6 +89,8 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
         manifest = manifests[id(pod.owner)]
         if any(container.scripts for container in pod.containers):
             outcome.checked.append(manifest)
+        if _has_shell_script(pod) and not shell_syntax.has_parser():
+            outcome.without_parser.append(manifest)
         for container in pod.containers:
             for script in container.scripts:
                 if not script.commands and script.text.strip():

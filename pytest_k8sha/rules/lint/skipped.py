@@ -49,6 +49,7 @@ TEMPLATE = "a template; lint the rendered file"
 NO_SECTION = "empty, or without a section that the program knows"
 PREPROCESSED = "has includes, conditions or parameters"
 INVALID = "invalid; see the errors"
+NO_SHELL_PARSER = "only the shell scripts, which need a parser; run `pip install tree-sitter`"
 ENCRYPTED = "encrypted with SOPS"
 
 

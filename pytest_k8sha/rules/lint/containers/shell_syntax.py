@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import cache
+from importlib.util import find_spec
 from itertools import count, pairwise
 from typing import TYPE_CHECKING
 
@@ -25,8 +27,16 @@ class UnknownSyntax(Exception):
     pass
 
 
+@cache
+def has_parser() -> bool:
+    """Whether tree-sitter is installed. It is not by default on Linux on arm64, where it has no wheel for musl."""
+    return find_spec("tree_sitter") is not None
+
+
 def parse(text: str) -> tuple[str, Node, list[Node]]:
     """Returns a text with the same meaning and lines, its tree and all nodes. Their offsets count its characters."""
+    if not has_parser():
+        raise UnknownSyntax
     if sum(map(text.count, "|()")) > _MAX_OPERATORS:
         raise UnknownSyntax
     text = re.sub(r"`(?=\s+`)", '`""', text) + "\n"  # the grammar joins two substitutions
