@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from math import inf
 from typing import TYPE_CHECKING
 
@@ -12,12 +11,13 @@ from ci import history
 from ci.lane_run import LaneRun, counts, end
 from ci.lanes import ROOT, Lane
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.processes import usable_cores
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from pathlib import Path
 
-CORES = os.cpu_count() or 1
+CORES = usable_cores()
 PLACES = CORES + 1
 LONGER, AT_LEAST = 4.0, 600.0
 """A lane may take so many times its declared seconds, and at least so many seconds. A run without a limit may share the

@@ -15,6 +15,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.processes import usable_cores
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 
 if TYPE_CHECKING:
@@ -193,7 +194,7 @@ def _machine(settings: Settings) -> Iterator[Item]:
     enough = memory >= MEMORY_MIB
     remedy = "" if enough else f"stop other programs: the clusters of `k8sha run` need about {MEMORY_MIB} MiB"
     yield Item("machine", "memory", GOOD if enough else WARNING, f"{memory} MiB available", remedy)
-    yield Item("machine", "cores", GOOD, f"{os.cpu_count()}")
+    yield Item("machine", "cores", GOOD, f"{usable_cores()}")
     yield _ports()
     yield _hostnames()
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
 from pytest_k8sha.core import clock, registry
 from pytest_k8sha.core.errors import UsageError, write_errors
+from pytest_k8sha.core.processes import usable_cores
 from pytest_k8sha.core.settings import Settings, bundled
 
 if TYPE_CHECKING:
@@ -60,7 +61,7 @@ def exit_code(pytest_code: int, model: ReportModel | None, *, interrupted: bool 
 
 def default_workers(clusters: int) -> str | None:
     """Returns the number of workers: one per cluster, limited by the cores. None if one process is enough."""
-    workers = min(clusters, os.cpu_count() or 1)
+    workers = min(clusters, usable_cores())
     return str(workers) if workers > 1 and find_spec("xdist") else None
 
 

@@ -23,6 +23,13 @@ _WATCH_EVERY = 1.0
 _LINUX = sys.platform.startswith("linux")
 
 
+def usable_cores() -> int:
+    """Returns the number of cores that this process may use. A container may have fewer than its machine."""
+    if hasattr(os, "sched_getaffinity"):  # macOS has no affinity
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
+
+
 def raise_priority() -> None:
     """Gives the calling thread real-time priority and raises the priority of its process, where permitted. Threads and
     programs that it starts later get normal priority, since they may be CPU-heavy."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import json
-import os
 import secrets
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.providers.local import kubeconfigs
 from pytest_k8sha.clusters.providers.local.kubeconfigs import CLIENTS
 from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET, Layout, Member
+from pytest_k8sha.core.processes import usable_cores
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.options import LocalOptions
@@ -215,7 +215,7 @@ class _Writer:
             "apiVersion": "kubescheduler.config.k8s.io/v1",
             "kind": "KubeSchedulerConfiguration",
             "clientConnection": {"kubeconfig": str(kubeconfig), "qps": -1},  # no limit
-            "parallelism": max(1, min(16, (os.cpu_count() or 1) // 2)),  # the API server and etcd need the other half
+            "parallelism": max(1, min(16, usable_cores() // 2)),  # the API server and etcd need the other half
             "leaderElection": {"leaderElect": self._options.leader_elect, **_LEADER_ELECTION},
         }
         flags: dict[str, object] = {
