@@ -18,7 +18,7 @@ import tempfile
 from collections import Counter
 from contextlib import ExitStack
 from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -28,6 +28,7 @@ from benchmarks import first_test, large_cluster, random_cluster
 from benchmarks.lint import kube_score_findings
 from benchmarks.meter import ROOT, Cost, Release, environment, measure
 from pytest_k8sha.core import processes
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:

@@ -7,7 +7,6 @@ import threading
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import undo
@@ -20,6 +19,7 @@ from pytest_k8sha.clusters.spec import FleetSpec
 from pytest_k8sha.clusters.undo_names import HOME, PATCH
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.suites.undo_handlers import WAYS

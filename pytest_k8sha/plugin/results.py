@@ -6,7 +6,6 @@ import json
 import platform
 from collections import Counter
 from collections.abc import Mapping
-from functools import cached_property
 from itertools import compress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -16,6 +15,7 @@ import pytest
 from pytest_k8sha import __version__
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import Busy, Record, damage_warning, files, salt
 from pytest_k8sha.plugin.failure_text import Body

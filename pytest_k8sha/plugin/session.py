@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -15,6 +14,7 @@ from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import FleetSpec, from_file, from_options
 from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import FileProblem, FileProblems, Inconclusive, K8shaError, UsageError
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.plugin.options import Options

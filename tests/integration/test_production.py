@@ -6,7 +6,6 @@ import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +17,7 @@ from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, Verdict, nonce
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.settings import bundled

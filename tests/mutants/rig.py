@@ -9,7 +9,6 @@ import sys
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
-from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +22,8 @@ from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import FleetSpec
 from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.lazy import cached_property
+from pytest_k8sha.core.processes import usable_cores
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
@@ -63,7 +64,7 @@ HOMES = {"restore": "availability"}
 GENEROUS = ("api=20s", "writes=60s", "election=15s", "quorum=60s", "takeover=60s")
 """Goals of the good set-up: that it holds is proved here, how quickly depends on who else is on the machine. Mutants
 are held to the defaults, or to what they say."""
-AT_ONCE = (os.cpu_count() or 1) + 2
+AT_ONCE = usable_cores() + 2
 """Runs at a time in all: each of them mostly waits for a cluster."""
 LARGE = 2
 """So many runs does one of availability count for. It has three control planes to itself, which take a tenth of a

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 from contextlib import ExitStack
 from datetime import timedelta
-from functools import cache, cached_property
+from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -22,6 +22,7 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.manifests import Manifest
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests import backup

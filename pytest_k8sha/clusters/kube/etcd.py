@@ -17,7 +17,6 @@ import ssl
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import cached_property
 from pathlib import Path
 from typing import Any, NamedTuple, Self, cast
 from urllib.parse import urlsplit
@@ -25,6 +24,7 @@ from urllib.parse import urlsplit
 from pytest_k8sha.clusters.kube.tls import closing
 from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, TransportError
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
 
 TIMEOUT = 3.0

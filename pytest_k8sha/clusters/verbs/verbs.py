@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from functools import cached_property, partial
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -23,6 +23,7 @@ from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.clusters.verbs.wait import STEADY, Wait
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NodesSimulated, UsageError
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:

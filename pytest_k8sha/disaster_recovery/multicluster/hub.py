@@ -10,10 +10,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
 from typing import TYPE_CHECKING, ClassVar, Literal
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, FederationEngine, Object, put, take

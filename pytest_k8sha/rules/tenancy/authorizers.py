@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable, Iterable
 from contextlib import suppress
-from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, RbacRules
 from pytest_k8sha.rules.tenancy.tenant import Persona

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.tenancy import credentials
 from pytest_k8sha.rules.tenancy.promises import PROMISES

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import credentials, escape_pods, pod_variants

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +12,7 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, nonce
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.settings import bundled

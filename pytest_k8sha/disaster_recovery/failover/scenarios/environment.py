@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
-from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,6 +13,7 @@ from pytest_k8sha.clusters.identity import distinct
 from pytest_k8sha.clusters.undo_names import HOME, PATCH
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Guarded, MechanismFailed, SwitchRefused
 from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.tenancy import credentials, grants
 from pytest_k8sha.rules.tenancy.access import READING, VERBS, Pair, Rule
