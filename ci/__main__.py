@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import sys
 import tempfile
-from math import inf
+from math import ceil, inf
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from ci import history, rotation
+from ci import changes, history, rotation
 from ci.lanes import MACHINE, QUICK, ROOT, Lane, chosen, from_environment
-from ci.scheduler import Scheduler
+from ci.scheduler import PLACES, Scheduler
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.signals import Interruption
 
@@ -27,28 +27,43 @@ MINUTE = 60.0
 @click.option("--all", "every", is_flag=True)
 @click.option("--list", "only_list", is_flag=True)
 @click.option("--again", is_flag=True)
+@click.option("--changed", "revision", is_flag=False, flag_value="", default=None)
 @click.option("--minutes", type=float)
 @click.option("--limit", type=float)
 def main(
-    words: tuple[str, ...], minutes: float | None, limit: float | None, *, every: bool, only_list: bool, again: bool
+    words: tuple[str, ...],
+    revision: str | None,
+    minutes: float | None,
+    limit: float | None,
+    *,
+    every: bool,
+    only_list: bool,
+    again: bool,
 ) -> None:
     lanes = from_environment()
     runs = history.History(Settings.from_environment().cache / "ci" / "runs.jsonl")
     complete = [name for name, lane in lanes.items() if lane.group != MACHINE]
+    if revision is not None and (words or every):
+        raise click.UsageError("--changed selects the lanes itself; leave out --all and the names of lanes")
     try:
         selected = chosen(lanes, complete if every else words or [QUICK])
     except LookupError as error:
         raise click.UsageError(str(error.args[0])) from error
     if limit is None:
         limit = inf if minutes is None else minutes
+
     with Interruption(), tempfile.TemporaryDirectory(prefix="k8sha-lanes-") as folder:
         scheduler = Scheduler(lanes, runs, Path(folder), limit * MINUTE)
-        if only_list:
+        if revision is not None:
+            selected = select_changed(scheduler, revision, again=again)
+            if only_list or not selected:
+                return
+        elif only_list:
             print_lanes(scheduler, lanes.values())
             return
+
         passed = [lane for lane in selected if every and not again and scheduler.has_passed(lane)]
-        if passed:
-            click.echo(f"passed on these files already (--again runs them): {', '.join(lane.name for lane in passed)}")
+        print_passed(passed)
         optional: dict[Lane, float] = {}
         if minutes is not None:
             changed = scheduler.changed_since(history.landed(ROOT)) or []
@@ -65,6 +80,37 @@ def main(
             click.echo(f"\n{len(not_run)} slower lanes were not run: `ci/test --list` names them")
         good = scheduler.close()
     sys.exit(0 if good else 1)
+
+
+def select_changed(scheduler: Scheduler, revision: str, *, again: bool) -> list[Lane]:
+    """Returns the lanes that the changes since a revision touch. Prints them first, with the estimated duration."""
+    base = history.branch_point(ROOT, revision)
+    changed = scheduler.changed_since(base) if base else None
+    if changed is None:
+        name = revision or "main"
+        raise click.UsageError(f"this clone has no revision {name!r}; name a branch, tag or commit after --changed")
+
+    touched = changes.touched_lanes(scheduler.lanes.values(), changed)
+    passed = [lane for lane in touched if not again and scheduler.has_passed(lane)]
+    selected = chosen(scheduler.lanes, [lane.name for lane in touched if lane not in passed])
+
+    click.echo(f"files changed since {base[:8]}: {len(changed)}")
+    print_passed(passed)
+    for lane in selected:
+        reason = "any change" if lane.group == QUICK else touched[lane]
+        click.echo(f"{lane.name:<20} {lane.seconds / MINUTE:4.0f} min  for {reason}")
+
+    # Installing takes its time only once on a machine.
+    installers = {scheduler.lanes[lane.after] for lane in selected if lane.after}
+    first_installers = [lane for lane in installers if not scheduler.last(lane)]
+    seconds = changes.estimated_seconds([*selected, *first_installers], PLACES)
+    click.echo(f"lanes to run: {len(selected)}; estimated duration: {ceil(seconds / MINUTE)} min")
+    return selected
+
+
+def print_passed(lanes: list[Lane]) -> None:
+    if lanes:
+        click.echo(f"passed on these files already (--again runs them): {', '.join(lane.name for lane in lanes)}")
 
 
 def print_lanes(scheduler: Scheduler, lanes: Iterable[Lane]) -> None:

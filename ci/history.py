@@ -85,6 +85,18 @@ def commit(folder: Path) -> str:
     return _git(folder, "describe", "--always", "--dirty", "--exclude=*")
 
 
+def branch_point(folder: Path, revision: str = "") -> str:
+    """Returns the commit at which the checkout left ``revision``, or an empty string if there is no such revision.
+
+    The default is the main branch of the origin, or else the local one.
+    """
+    for candidate in [revision] if revision else ["origin/main", "main"]:
+        base = _git(folder, "merge-base", "--end-of-options", "HEAD", candidate)
+        if base:
+            return base
+    return ""
+
+
 def landed(folder: Path) -> str:
     """The version that was tested last, as far as a clone can tell: where it left the main branch of its origin, else
     the newest commit from before this session's work."""

@@ -52,6 +52,18 @@ class Lane:
         """Whether pytest collects the tests of this file."""
         return file.startswith(self.tests) and not file.startswith(self.ignore)
 
+    def is_about(self, file: str) -> bool:
+        """Whether the file is one of the lane's tests, a module that they use, or code that the lane names."""
+        if file.startswith(self.paths):
+            return True
+        if file.endswith("/conftest.py"):
+            folder = file.removesuffix("conftest.py")
+            return any(f"{test}/".startswith(folder) for test in self.tests)
+
+        # Unit tests name the tests of other lanes, but do not run them.
+        cluster_tests = tuple(test for test in self.tests if not test.startswith("tests/unit"))
+        return bool(cluster_tests) and file in _test_modules() and file in _used_modules(cluster_tests)
+
     def depends_on(self, file: str) -> bool:
         """Whether a change of this file may change the lane's result. Outside of the quick lanes, pages of the manual,
         benchmarks, this runner and modules of tests that the lane does not use are known not to."""

@@ -2,7 +2,7 @@
 
 case ${1:-} in
   -h | --help) # the words at the head of the script
-    sed '1d; /^#/!Q; s/^# \{0,1\}//' "$(dirname "${BASH_SOURCE[0]}")/$(basename "$0")"
+    sed -n -e 1d -e '/^#/!q' -e 's/^# \{0,1\}//p' "$(dirname "${BASH_SOURCE[0]}")/$(basename "$0")"
     exit
     ;;
 esac
@@ -17,44 +17,113 @@ use_tools() { export PATH=$PATH:/usr/sbin:$CACHE/helm/bin:$CACHE/actionlint/bin:
 
 say() { printf '\n== %s\n' "$*"; }
 
-# Prints a Python of 3.11 or newer; PYTHON names one to use.
+# Prints the path of a conda client, or nothing.
+conda_client() { command -v micromamba || command -v mamba || command -v conda || true; }
+
+is_supported() { "$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2> /dev/null; }
+
+# Debian and Ubuntu ship the module that installs pip into a virtual environment in a separate package.
+has_ensurepip() { "$1" -c 'import ensurepip' 2> /dev/null; }
+
+# Prints the path of a Python that can create a virtual environment. PYTHON names the one to use.
 find_python() {
-  local candidate
-  for candidate in ${PYTHON:-} python3.13 python3.12 python3.11 python3.14 python3 python; do
-    if command -v "$candidate" > /dev/null 2>&1 && "$candidate" -c 'import sys, venv; sys.exit(sys.version_info < (3, 11))' 2> /dev/null; then
+  local candidates=(python3 python3.15 python3.14 python3.13 python3.12 python3.11 python)
+  local candidate incomplete=
+  [ -z "${PYTHON:-}" ] || candidates=("$PYTHON")
+
+  for candidate in "${candidates[@]}"; do
+    is_supported "$candidate" || continue
+    if has_ensurepip "$candidate"; then
       command -v "$candidate"
       return
     fi
+    incomplete=${incomplete:-$(command -v "$candidate")}
   done
-  echo "Python 3.11 or newer is needed and was not found; name one in PYTHON" >&2
+
+  if [ -n "$incomplete" ]; then
+    echo "$incomplete cannot create a virtual environment, because it has no module ensurepip." >&2
+    echo "On Debian and Ubuntu, run: sudo apt-get install python3-venv" >&2
+  else
+    echo "Python 3.11 or newer is required, and none of these is one: ${candidates[*]}." >&2
+    echo "Install one, or set PYTHON to its path." >&2
+  fi
   return 3
 }
 
-# install WORDS…: as `pip install`, by uv, which needs a seventh of pip's time; by pip where uv is not to be had or fails.
-install() {
-  local python=$PWD/.venv/bin/python index
-  index=${PIP_INDEX_URL:-$("$python" -m pip config get global.index-url 2> /dev/null || true)} # uv reads none of pip's settings
-  if "$python" -m pip install --quiet --disable-pip-version-check uv 2> /dev/null &&
-    env ${index:+"UV_DEFAULT_INDEX=$index"} "$python" -m uv pip install --quiet --python "$python" "$@"; then
-    return
-  fi
-  "$python" -m pip install --quiet --disable-pip-version-check "$@"
+# Prints what identifies the installation of a Python, also from inside a virtual environment.
+installation_of() { "$1" -c 'import os, sys; print(os.path.realpath(sys.base_prefix), sys.version)' 2> /dev/null; }
+
+# Whether .venv works here, and has the Python that PYTHON names. Its scripts contain the path of the checkout.
+is_reusable() {
+  is_supported .venv/bin/python || return 1
+  [ -e .venv/bin/pip ] || return 1 # its creation was interrupted
+  [ ! -e .venv/.k8sha-path ] || [ "$(cat .venv/.k8sha-path)" = "$PWD" ] || return 1
+  [ -z "${PYTHON:-}" ] || [ "$(installation_of "$PYTHON")" = "$(installation_of .venv/bin/python)" ]
 }
 
-# environment EXTRA: makes .venv where it is absent or of another state of pyproject.toml. The extra `dev` has all others,
-# and `test` all but `dev`.
+# install ARGUMENT…: like `pip install`, but only from wheels, so that no compiler runs or is downloaded.
+# It tries uv first, which needs a seventh of pip's time.
+install() {
+  local python=$PWD/.venv/bin/python index
+  local pip=("$python" -m pip install --quiet --disable-pip-version-check --only-binary :all:)
+  local uv=("$python" -m uv pip install --quiet --python "$python" --only-binary :all: --no-binary pytest-k8sha)
+
+  # uv reads none of pip's settings.
+  index=${PIP_INDEX_URL:-$("$python" -m pip config get global.index-url 2> /dev/null || true)}
+  [ -z "$index" ] || uv=(env "UV_DEFAULT_INDEX=$index" "${uv[@]}")
+
+  if [ -x .venv/bin/uv ] || "${pip[@]}" uv 2> /dev/null; then
+    "${uv[@]}" "$@" 2> /dev/null && return
+  fi
+  "${pip[@]}" "$@"
+}
+
+# requirements_of EXTRA: prints one requirement on each line. The extra `dev` includes `test`.
+requirements_of() {
+  .venv/bin/python - "$1" << 'END'
+import sys, tomllib
+
+with open("pyproject.toml", "rb") as file:
+    extras = tomllib.load(file)["project"]["optional-dependencies"]
+
+names = ["test", "dev"] if sys.argv[1] == "dev" else [sys.argv[1]]
+for name in names:
+    for requirement in extras[name]:
+        if not requirement.startswith("pytest-k8sha"):
+            print(requirement)
+END
+}
+
+# install_project EXTRA: installs the project, and the tools of the extra that have a wheel for this platform.
+install_project() {
+  local requirement
+  install --editable ".[$1]" 2> /dev/null && return
+
+  install --editable . || return 3
+  while read -r requirement; do
+    install --editable . "$requirement" < /dev/null 2> /dev/null ||
+      echo "No wheel of $requirement could be installed on this platform. The tests that need it are skipped." >&2
+  done <<< "$(requirements_of "$1")"
+}
+
+# environment EXTRA: creates .venv, unless it is up to date. The extra `dev` has all others, and `test` all but `dev`.
 environment() {
-  local python stamp state
-  state=$(cksum < pyproject.toml) stamp="$1 $state"
-  if [ -x .venv/bin/k8sha ]; then
-    case $(cat .venv/.k8sha-stamp 2> /dev/null) in "$stamp" | "dev $state") return ;; "test $state") [ "$1" = dev ] || return 0 ;; esac
+  local python state
+  state=$(cksum < pyproject.toml)
+
+  if ! is_reusable; then
+    python=$(find_python) || return
+    say "creating .venv with $python"
+    "$python" -m venv --clear .venv
+    printf '%s' "$PWD" > .venv/.k8sha-path
   fi
-  if [ ! -x .venv/bin/python ]; then
-    python=$(find_python)
-    say "making .venv with $python"
-    "$python" -m venv .venv
-  fi
-  say "installing the project${1:+ with its $1 tools} into .venv"
-  install --editable ".${1:+[$1]}"
-  printf '%s' "$stamp" > .venv/.k8sha-stamp
+
+  case $(cat .venv/.k8sha-stamp 2> /dev/null) in
+    "$1 $state" | "dev $state") return ;;
+    "test $state") [ "$1" = dev ] || return 0 ;;
+  esac
+
+  say "installing the project and its extra '$1' into .venv"
+  install_project "$1"
+  printf '%s' "$1 $state" > .venv/.k8sha-stamp
 }

@@ -1,0 +1,146 @@
+"""How the scripts in ci/ choose a Python, and which lanes a change touches."""
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from ci import changes, history, lanes
+from ci.lanes import Lane
+from pytest_k8sha.core import processes
+
+ROOT = Path(__file__).parents[2]
+GIT_ENVIRONMENT = {f"GIT_{role}_{key}": "test" for role in ("AUTHOR", "COMMITTER") for key in ("NAME", "EMAIL")}
+
+
+def git(folder, *arguments):
+    env = {**os.environ, **GIT_ENVIRONMENT, "GIT_CONFIG_GLOBAL": os.devnull}
+    return processes.run(["git", *arguments], cwd=folder, env=env, timeout=30).stdout.strip()
+
+
+def commit(folder):
+    git(folder, "commit", "--quiet", "--allow-empty", "--message", "A change")
+    return git(folder, "rev-parse", "HEAD")
+
+
+@pytest.fixture
+def programs(tmp_path):
+    """A folder for PATH, without a Python or a conda client."""
+    folder = tmp_path / "my programs"
+    folder.mkdir()
+    for name in ("bash", "dirname", "git", "sed"):
+        (folder / name).symlink_to(shutil.which(name))
+    return folder
+
+
+def add_python(path, *, fails_for="never"):
+    """Writes a stand-in that fails if its arguments contain the word."""
+    path.write_text(f'#!/bin/sh\ncase "$*" in *{fails_for}*) exit 1 ;; esac\n')
+    path.chmod(0o755)
+    return str(path)
+
+
+def find_python(programs, **variables):
+    command = [programs / "bash", "-c", ". ci/lib.sh; find_python"]
+    env = {"PATH": str(programs), "HOME": str(programs), **variables}
+    return processes.run(command, cwd=ROOT, env=env, timeout=30, check=False)
+
+
+@pytest.mark.parametrize("problem", ["version_info", "ensurepip"])
+def test_an_unusable_python_is_passed_over(programs, problem):
+    """macOS comes with Python 3.9, and Debian's Python lacks ensurepip."""
+    add_python(programs / "python3", fails_for=problem)
+    assert find_python(programs).code == 3
+
+    usable = add_python(programs / "python3.15")
+    assert find_python(programs).stdout.strip() == usable
+
+
+def test_the_remedy_for_debian_names_its_package(programs):
+    add_python(programs / "python3", fails_for="ensurepip")
+
+    assert "python3-venv" in find_python(programs).stderr
+
+
+def test_no_other_python_replaces_the_one_that_is_named(programs):
+    add_python(programs / "python3")
+
+    assert find_python(programs, PYTHON="python3.14").code == 3
+    assert find_python(programs, PYTHON=sys.executable).stdout.strip() == sys.executable
+
+
+def test_the_rotation_has_each_python_and_the_newest_for_every_second_commit(tmp_path, programs):
+    checkout = tmp_path / "checkout"
+    (checkout / "ci").mkdir(parents=True)
+    for name in ("ci/python", "ci/lib.sh", "pyproject.toml"):
+        shutil.copy(ROOT / name, checkout / name)
+    git(checkout, "init", "--quiet")
+
+    names = [f"python3.{minor}" for minor in range(11, 16)]
+    for name in names:
+        add_python(programs / name)
+
+    chosen = []
+    for _ in range(8):
+        commit(checkout)
+        env = {"PATH": str(programs), "HOME": str(tmp_path)}
+        printed = processes.run([checkout / "ci/python", "rotation"], env=env, timeout=30).stdout
+        chosen.append(Path(printed.strip()).name)
+
+    assert set(chosen) == set(names)
+    assert set(chosen[::2]) == {names[-1]}
+
+
+@pytest.mark.parametrize(
+    ("file", "expected"),
+    [
+        ("CHANGELOG.md", set()),
+        ("docs/glossary.md", {"unit/slow"}),
+        ("tests/kind/test_mysql.py", {"mysql"}),
+        ("pytest_k8sha/faults/calls/proxy.py", {"unit/slow", "calls"}),
+    ],
+)
+def test_a_change_touches_the_quick_lanes_and_those_about_it(file, expected):
+    known = lanes.load().values()
+    quick = {lane.name for lane in known if lane.group == "quick"}
+
+    assert {lane.name for lane in changes.touched_lanes(known, [file])} == quick | expected
+
+
+@pytest.mark.parametrize("file", ["tests/kind/serving_stage.py", "tests/kind/conftest.py"])
+def test_a_helper_touches_the_lanes_that_use_it(file):
+    touched = {lane.name for lane in changes.touched_lanes(lanes.load().values(), [file])}
+
+    assert "serving" in touched
+    assert "production" not in touched
+
+
+def test_no_change_touches_no_lane():
+    assert changes.touched_lanes(lanes.load().values(), []) == {}
+
+
+def test_the_estimate_allows_for_lanes_in_parallel():
+    narrow = [Lane(name, "", "any", seconds=60) for name in "abc"]
+    wide = Lane("wide", "", "any", seconds=100, places=3)
+
+    assert changes.estimated_seconds(narrow, places=3) == 60
+    assert changes.estimated_seconds([*narrow, wide], places=3) == 160
+    assert changes.estimated_seconds(narrow[:1], places=8) == 60
+
+
+def test_changes_count_from_where_the_branch_began(tmp_path):
+    """Later commits on the main branch are not changes of this branch."""
+    git(tmp_path, "init", "--quiet", "--initial-branch", "main")
+    start = commit(tmp_path)
+    git(tmp_path, "branch", "feature")
+    commit(tmp_path)
+    git(tmp_path, "switch", "--quiet", "feature")
+    (tmp_path / "file").touch()
+    git(tmp_path, "add", "file")
+    head = commit(tmp_path)
+
+    assert history.branch_point(tmp_path) == start
+    assert history.branch_point(tmp_path, "HEAD") == head
+    assert history.branch_point(tmp_path, "no-such-branch") == ""
