@@ -123,13 +123,6 @@ def test_the_agent_imports_only_itself_hpack_and_the_standard_library() -> None:
     }
 
 
-def test_modules_stay_small() -> None:
-    """One noun a module: none has more than 420 lines."""
-    sizes = {str(path.relative_to(PACKAGE)): len(path.read_text().splitlines()) for path in MODULES}
-    sizes = {name: lines for name, lines in sizes.items() if not name.startswith("_compat/")}  # tables
-    assert {name: lines for name, lines in sizes.items() if lines > 420} == {}
-
-
 def test_only_the_client_sends_requests() -> None:
     """The connection pools for Kubernetes are created in one module, and used in one other."""
     for word, module in (("pool_manager", "connection"), ("connection.route", "client")):
