@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache, lru_cache, partial
 from ipaddress import ip_network
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -294,8 +295,8 @@ def _unique(paths: list[str], keys: list[str], node: Node) -> Iterator[Violation
 
 
 def _compare(path: str, verb: str, paths: list[str], node: Node) -> Iterator[Violation]:
-    """Compares numbers or quantities, and two mappings key by key."""
-    for left, right in zip(_nodes(node, path), _nodes(node, paths[0]), strict=False):
+    """Compares numbers or quantities, and two mappings key by key. ``path`` may lead through lists."""
+    for left, right in product(_nodes(node, path), _nodes(node, paths[0])):
         pairs = [(below, right.entries[key]) for key, below in left.entries.items() if key in right.entries]
         for first, second in pairs or [(left, right)]:
             if (order := _order(first.raw, second.raw)) is not None and order not in _COMPARISONS[verb]:

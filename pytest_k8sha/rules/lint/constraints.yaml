@@ -194,7 +194,10 @@ refused:
     initContainers:
       unless restartPolicy is Always: {lifecycle livenessProbe readinessProbe startupProbe: absent}
     containers.lifecycle.preStop.sleep.seconds: at most terminationGracePeriodSeconds
-    unless terminationGracePeriodSeconds is set: {containers.lifecycle.preStop.sleep.seconds: 0..30}
+    initContainers.lifecycle.preStop.sleep.seconds: at most terminationGracePeriodSeconds
+    unless terminationGracePeriodSeconds is set:
+      containers.lifecycle.preStop.sleep.seconds: 0..30
+      initContainers.lifecycle.preStop.sleep.seconds: 0..30
   V1PodSchedulingGate: {name: 'required, label-key'}
   V1PodDNSConfig: {nameservers: ip, searches: search-domain, options: {name: required}}
   V1HostAlias: {ip: 'required, ip', hostnames: dns-name}
