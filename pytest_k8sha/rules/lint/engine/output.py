@@ -78,7 +78,8 @@ def sarif(result: LintResult, catalogue: Sequence[Rule] | None = None) -> dict[s
     if len(results) > MAX_RESULTS:
         message = f"only the {MAX_RESULTS:,} most severe of {len(results):,} findings are listed"
         invocation["toolExecutionNotifications"] = [sarif_notification("warning", message)]
-        results.sort(key=lambda entry: ("suppressions" in entry, ("error", "warning", "note").index(entry["level"])))
+        levels = ("error", "warning", "note")
+        results.sort(key=lambda entry: (bool(entry["suppressions"]), levels.index(entry["level"])))
         del results[MAX_RESULTS:]
     rules = [_rule(rule) for rule in catalogue]
     return sarif_log(result.tool, rules, invocation, results, columnKind="unicodeCodePoints")
@@ -109,6 +110,7 @@ def _result(finding: LintFinding, index: int) -> dict[str, Any]:
         "level": finding.severity,
         "message": {"text": f"{message}. Remedy: {finding.remedy}."},
         "locations": [location],
+        "suppressions": [],  # in SARIF, a missing list means that nothing is known about suppressions
         **({} if finding.new is None else {"baselineState": "new" if finding.new else "unchanged"}),
         **({"properties": {"object": finding.object.as_dict()}} if finding.object else {}),
     }

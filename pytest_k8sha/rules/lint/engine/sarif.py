@@ -8,7 +8,7 @@ from pytest_k8sha import __version__
 
 SCHEMA = "https://json.schemastore.org/sarif-2.1.0.json"
 MAX_RESULTS = 25_000
-"""GitHub rejects a SARIF run with more results."""
+"""GitHub rejects a SARIF run with more results. Of those that it accepts, it keeps the 5,000 most severe."""
 
 Json = dict[str, Any]
 

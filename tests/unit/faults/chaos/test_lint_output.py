@@ -181,7 +181,7 @@ def test_sarif_has_the_structure_of_2_1_0(tmp_path: Path) -> None:
     log = sarif(lint([DATA, odd, allowed, tmp_path / "none.yaml"]))
     jsonschema.Draft202012Validator(SARIF_SCHEMA).validate(log)
     (run,) = log["runs"]
-    assert [r["ruleId"] for r in run["results"] if "suppressions" in r] == ["CHL-406"]
+    assert [r["ruleId"] for r in run["results"] if r["suppressions"]] == ["CHL-406"]
     rules = run["tool"]["driver"]["rules"]
     assert len(run["results"]) > 170
     for result in run["results"]:
