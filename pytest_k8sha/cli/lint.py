@@ -20,6 +20,7 @@ from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Rule
+    from pytest_k8sha.reports.lint.baseline import Baseline
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.linter import Result
 
@@ -82,7 +83,7 @@ def lint(
 
     Exit code 2 when an input cannot be read, 1 with errors, 5 when there was nothing to check, else 0. With --fail-on
     broken, --baseline or --since, the output is short, and the exit code is 2 when a path does not exist, 1 when a
-    finding fails, else 0.
+    finding fails, 5 when there are manifests and none could be checked, else 0.
     """
     from pytest_k8sha.core import garbage_collection
     from pytest_k8sha.rules.lint import fixes, unrendered
@@ -109,10 +110,13 @@ def lint(
             fixed += written
             result = run()
         result.fail_on, result.compared = counted, bool(baseline or since)
+        earlier = _earlier(result, baseline, str(since), paths, namespace) if result.compared else None
+        if earlier:
+            result.findings += result.renderings.regressions(earlier.renderable)
         if rules or result.is_gate or format_ == "json":  # the default starts faster without the reports
             _classify(result, rules)
-        if result.compared:
-            _compare(result, baseline, str(since), paths, namespace)
+        if earlier:
+            earlier.mark_new(result)
         _show(result.merged() if format_ in {"text", "sarif"} else result, fixed, format_)
         gc.freeze()  # otherwise the collector scans all documents once, just before the command ends
     ctx.exit(result.exit_code)
@@ -136,20 +140,22 @@ def _classify(result: Result, rules: list[Rule]) -> Result:
     return result
 
 
-def _compare(result: Result, file: Path | None, revision: str, paths: Sequence[Path], namespace: str) -> None:
-    """Marks the findings that the baseline file, or else the revision, does not have."""
+def _earlier(result: Result, file: Path | None, revision: str, paths: Sequence[Path], namespace: str) -> Baseline:
+    """Returns the result in the baseline file, or else that of the revision."""
     from pytest_k8sha.cli.git_revision import checked_out
     from pytest_k8sha.core.text import listed
     from pytest_k8sha.reports.lint import baseline
 
     if file:
-        result.findings = baseline.compared(result.findings, baseline.read(file))
-        return
+        return baseline.load(file)
+
     with checked_out(revision, paths) as earlier_paths:
         earlier = _classify(run_linter(earlier_paths, namespace, test_data=result.fail_on == "error"), [])
-    result.findings = baseline.compared(result.findings, [baseline.Entry.of(f.as_dict()) for f in earlier.findings])
     if unread := sorted(earlier.unread - {*map(os.path.relpath, result.unread)}):
         result.notes.append(f"not read or rendered at {revision}, so all their findings are new: {listed(unread)}")
+
+    entries = [baseline.Entry.of(finding.as_dict()) for finding in earlier.findings]
+    return baseline.Baseline(entries, earlier.renderings.renderable)
 
 
 def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:

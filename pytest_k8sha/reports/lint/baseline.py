@@ -6,7 +6,7 @@ import json
 import os
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
@@ -19,6 +19,10 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.linter import Result
+
+_EARLIER_FAILURE = re.compile(r"(helm|kustomize|kubectl) failed;")
+"""How releases without LNT-121 stored that a program had refused a folder."""
 
 
 @dataclass(frozen=True)
@@ -54,12 +58,36 @@ class Entry:
         return self.code == other.code or bool(narrowing.covering(later, [earlier], [later]))
 
 
+@dataclass(frozen=True)
+class Baseline:
+    """An earlier result. ``renderable`` names the charts and kustomizations that rendered. ``failed`` has the folders
+    whose program failed, if the result is from a release that listed them as not checked."""
+
+    entries: list[Entry]
+    renderable: set[str]
+    failed: set[str] = field(default_factory=set)
+
+    def mark_new(self, result: Result) -> None:
+        """Marks each finding of a classified result as new or not."""
+        refusals = result.renderings.refused.items()
+        known = {finding.position for name, finding in refusals if name.partition(" (")[0] in self.failed}
+        findings = compared(result.findings, self.entries)
+        result.findings = [replace(f, new=f.expired) if f.position in known else f for f in findings]
+
+
 def read(path: Path) -> list[Entry]:
+    """Reads the findings that ``--format json`` wrote. Raises `UsageError`."""
+    return load(path).entries
+
+
+def load(path: Path) -> Baseline:
     """Reads what ``--format json`` wrote. Raises `UsageError`."""
     text = source.read(path)
     try:
         data = json.loads(text)
-        return [Entry.of(finding) for finding in (*data["findings"], *data.get("accepted", ()))]
+        entries = [Entry.of(finding) for finding in (*data["findings"], *data.get("accepted", ()))]
+        failed = {os.path.relpath(e["path"]) for e in data.get("skipped", ()) if _EARLIER_FAILURE.match(e["reason"])}
+        return Baseline(entries, {*data.get("renderable", ())}, failed)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         remedy = "write it with `k8sha lint PATH --format json`, without --baseline"
         raise UsageError("the baseline is not a result of the linter", value=str(path), remedy=remedy) from error

@@ -45,6 +45,8 @@ def lines(result: Result) -> Iterator[str]:
     kind = "new " * result.compared + ("error" if result.fail_on == "error" else "broken finding")
     verdict = f"failed: {plural(len(failing), kind)}" if failing else f"no {kind}s"
     counts = [f"{verdict} in {plural(result.objects, 'object')}"]
+    if result.missed_everything and not failing:
+        counts = ["failed: nothing was checked, because no manifest could be read or rendered"]
     counts += [f"{len(result.accepted):,} accepted by exceptions"] if result.accepted else []
     if passing:
         counts.append(f"plain `k8sha lint` lists {plural(len(passing), 'other finding')}")
@@ -81,5 +83,10 @@ def _not_checked(result: Result) -> Iterator[str]:
     parts += [plural(len(result.unknown), "unknown result")] if result.unknown else []
     if parts:
         yield f"not checked: {', '.join(parts)}; --format json lists them"
-    if result.nothing_checked:
-        yield "nothing was checked"
+    if result.missed_everything:
+        yield (
+            "    remedy: install the missing program or dependency, put example values into ci/test-values.yaml in "
+            "the chart, or pipe the rendered manifests to `k8sha lint - --fail-on broken`"
+        )
+    elif result.nothing_checked:
+        yield "nothing was checked: the input has nothing that a rule applies to"

@@ -51,6 +51,7 @@ class Texts:
     problems: list[FileProblem] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
     complete: bool = True
+    renderings: list[roots.Rendering] = field(default_factory=list)
 
 
 def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bool = True) -> Texts:
@@ -97,6 +98,7 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bo
 def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering) -> None:
     package, namespace = rendering.package, rendering.release.namespace
     result.problems += package.problems
+    result.renderings.append(rendering)
     if rendering.output and not rendering.obstacle:
         text, name = rendering.text, f"{package.file} (rendering {len(result.texts) + 1})"
         group.complete &= not _VARIABLE_NAME.search(text)

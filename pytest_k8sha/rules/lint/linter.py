@@ -15,7 +15,18 @@ from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.lint import config_files, fixes, objects, origins, rule_runner, rules, skipped, text_files
+from pytest_k8sha.rules.lint import (
+    certainty,
+    config_files,
+    fixes,
+    objects,
+    origins,
+    refusals,
+    rule_runner,
+    rules,
+    skipped,
+    text_files,
+)
 from pytest_k8sha.rules.lint.api_versions import class_of
 from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
 from pytest_k8sha.rules.lint.constraints import PATCH
@@ -24,7 +35,7 @@ from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments,
 from pytest_k8sha.rules.lint.manifest_set import CLUSTER_SCOPED, ManifestSet, usual_namespace
 from pytest_k8sha.rules.lint.system_rules import rules_for
 from pytest_k8sha.rules.lint.tenants import definitions
-from pytest_k8sha.rules.lint.unrendered import KUSTOMIZATIONS, text_of
+from pytest_k8sha.rules.lint.unrendered import KIND, KUSTOMIZATIONS, text_of
 from pytest_k8sha.rules.workloads.purposes import purposes
 
 if TYPE_CHECKING:
@@ -67,6 +78,9 @@ class Result(LintResult):
     """``error`` or ``broken``."""
     compared: bool = False
     """Whether the findings were compared with a baseline. Only new ones fail then."""
+    renderings: refusals.Renderings = field(default_factory=refusals.Renderings)
+    has_unchecked_manifests: bool = False
+    """Whether the input has a chart, a kustomization or a templated manifest that was not checked."""
 
     @property
     def is_gate(self) -> bool:
@@ -94,15 +108,22 @@ class Result(LintResult):
         return not (self.judged or self.findings or self.accepted)
 
     @property
+    def missed_everything(self) -> bool:
+        """Whether the input has manifests, and none of them was checked."""
+        has_result = any(not finding.is_unchecked for finding in (*self.findings, *self.accepted, *self.allowed))
+        return self.has_unchecked_manifests and not (self.judged or has_result)
+
+    @property
     def unreadable(self) -> bool:
         return any(f.rule is objects.UNREADABLE for f in self.findings)
 
     @property
     def exit_code(self) -> int:
         """2 if an input could not be read, 1 if there are errors, 5 if no rule applied to any object, otherwise 0.
-        For a gate: 2 if an input does not exist, 1 if a finding fails, otherwise 0."""
+        For a gate: 2 if an input does not exist, 1 if a finding fails, 5 if it missed everything, otherwise 0."""
         if self.is_gate:
-            return max((2 if f.code == NO_INPUT else 1 for f in self.findings if self.fails(f)), default=0)
+            codes = [2 if finding.code == NO_INPUT else 1 for finding in self.findings if self.fails(finding)]
+            return max(codes, default=NOTHING_EVALUATED if self.missed_everything else 0)
         if self.unreadable or self.count("error"):
             return 2 if self.unreadable else 1
         return NOTHING_EVALUATED if self.nothing_checked else 0
@@ -131,9 +152,17 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     releases = {text.path: text.rendering.release for text in manifest_texts if text.rendering}
     substituted = {path for path, release in releases.items() if release.variables is not None and not release.values}
     inputs = rule_runner.Inputs(by_kind, rules_for(text.text for text in manifest_texts), substituted)
+    applied_with = {str(file): each for each in texts.renderings for file in each.package.manifests}
     for applied in _sets(zip(manifest_texts, documents, strict=True), broken, namespace, texts):
-        findings += _judge(applied, inputs, result)
+        for finding in _judge(applied, inputs, result):
+            is_certain = finding.severity == "warning" and certainty.is_certain(finding, applied, applied_with)
+            findings.append(replace(finding, has_broken_cause=True) if is_certain else finding)
     findings = origins.in_sources(texts.texts, findings, result.skipped)
+
+    result.renderings = refusals.judge(texts.renderings)
+    findings += result.renderings.refused.values()
+    result.has_unchecked_manifests = _has_unchecked_manifests(texts, findings, result.skipped)
+
     if strict:
         findings = [replace(f, severity="error", strict=True) if f.severity == "warning" else f for f in findings]
     contents = {text.path: text.text for text in texts.texts}
@@ -144,6 +173,18 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
         result.findings += kept
         result.allowed += allowed
     return result
+
+
+def _has_unchecked_manifests(texts: Texts, findings: list[LintFinding], entries: list[Skipped]) -> bool:
+    """Library charts, components and the templates of other programs are nothing to check."""
+    if any(rendering.obstacle for rendering in texts.renderings):
+        return True
+
+    templates = {finding.path for finding in findings if finding.is_unchecked}
+    templates |= {entry.path for entry in entries if entry.reason == skipped.NEEDS_VALUE}
+    templates |= {entry.path for entry in texts.skipped if entry.type == "file"}  # such as web.yaml.j2
+    contents = {text.path: text.text for text in texts.texts}
+    return any(KIND.search(contents.get(path) or text_of(Path(path))) for path in templates)
 
 
 def _unreadable(problem: FileProblem) -> LintFinding:

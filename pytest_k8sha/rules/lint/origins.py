@@ -41,6 +41,8 @@ def in_sources(texts: Sequence[Text], findings: list[LintFinding], skipped: list
                 skipped.append(Skipped("object", str(finding.object or path), reason, path, line))
                 continue
             placed = replace(finding, path=path, line=line, column=column, edits=())
+            if origin.has_default_values and finding.code in finding.rule.broken_warnings:
+                placed = replace(placed, has_broken_cause=False)  # the user's values may replace the image
         count[key := (placed.position, finding.path)] += 1
         placed = replace(placed, occurrence=count[key]) if count[key] > 1 else placed
         moved.setdefault((placed.position, placed.object), placed)
@@ -56,6 +58,11 @@ def in_sources(texts: Sequence[Text], findings: list[LintFinding], skipped: list
 class _Origin:
     def __init__(self, rendering: Rendering) -> None:
         self._rendering, self._package, self._lines = rendering, rendering.package, rendering.text.split("\n")
+
+    @property
+    def has_default_values(self) -> bool:
+        """Whether it is a chart that no release gives its values."""
+        return self._package.file.name == CHART and self._rendering.release.path is None
 
     @cached_property
     def _roots(self) -> list[tree.Node]:
@@ -86,16 +93,31 @@ class _Origin:
         has_variable = "${" in "".join(self._lines[finding.line - 1 : last])
         if has_variable and (self._rendering.release.variables is not None or finding.rule in {UNREADABLE, REFUSED}):
             return f"{finding.field} has a variable whose value is not in the files"
-        has_defaults = self._package.file.name == CHART and self._rendering.release.path is None
+        has_defaults = self.has_default_values
         if has_defaults and node and finding.rule is REFUSED:
             values = [node, *node.entries.values()] if finding.code == "missing-field" else [node]
             if any(not v.value or _PART_IS_EMPTY.search(v.text() or "") for v in values if v.value != 0):
                 return NEEDS_VALUE
+        if has_defaults and finding.code.startswith("missing-key:") and self._templates_have_key(finding):
+            return NEEDS_VALUE
         if finding.rule is UNREADABLE:
             return "its rendered manifests cannot be read"
         if finding.rule is REMOVED and re.search(r"Capabilities|apiVersion: *\{\{", text_of(Path(path))):
             return "its apiVersion depends on the cluster"
         return ""
+
+    def _templates_have_key(self, finding: LintFinding) -> bool:
+        """Whether other values may give a ConfigMap or Secret of the chart the key that a reference misses."""
+        steps = self._steps(finding.line, finding.column, finding.field)
+        reference = next((node for _, node in reversed(steps) if node.entries), None)
+        if reference is None:
+            return False
+
+        items = reference.get("items")
+        keys = [node.text("key") for node in (items.members if items else [reference])]
+        absent = [key for key in keys if key and not _has_key(self._rendering.text, key)]
+        templates = "\n".join(text_of(file) for file in self._package.inputs if "templates" in file.parts)
+        return bool(absent) and all(_has_key(templates, key) for key in absent)
 
     def source_position(self, line: int, column: int, name: str = "") -> Position:
         steps, package = self._steps(line, column, name), self._package
@@ -121,6 +143,10 @@ class _Origin:
             positions = (_line_of(steps[-1:], file) for file in package.kustomizations if field.raw)
             return next(filter(None, positions), best[1])
         return best[1]
+
+
+def _has_key(text: str, key: str) -> bool:
+    return bool(re.search(rf"(?m)^ +[\"']?{re.escape(key)}[\"']?:", text))
 
 
 def _descend(node: tree.Node, steps: Steps) -> tuple[int, tree.Node]:

@@ -52,6 +52,7 @@ def as_dict(result: Result, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]
         "accepted": [finding.as_dict() for finding in result.accepted],
         "notes": result.notes,
         "skipped": [asdict(entry) for entry in result.skipped],
+        "renderable": sorted(result.renderings.renderable),
         "unknown": unknown,
         "need_a_cluster": rules.NEED_A_CLUSTER,
     }
@@ -61,5 +62,8 @@ def sarif(result: Result) -> dict[str, Any]:
     """Returns the result as a SARIF log, with the rules of its findings. Notifications name what was not checked."""
     log = output.sarif(result)
     notifications = [sarif_notification("note", line) for line in _not_checked(result)]
-    log["runs"][0]["invocations"][0].setdefault("toolExecutionNotifications", []).extend(notifications)
+    invocation = log["runs"][0]["invocations"][0]
+    invocation.setdefault("toolExecutionNotifications", []).extend(notifications)
+    if result.missed_everything:  # GitHub would close all alerts after a successful run without results
+        invocation["executionSuccessful"] = False
     return log

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.lint import objects, rule_runner
+from pytest_k8sha.rules.lint import objects, refusals, rule_runner
 from pytest_k8sha.rules.lint.config_files import CONFIG_FORMATS
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, Declaration, declared_in
 from pytest_k8sha.rules.lint.relations import evaluation
@@ -26,7 +26,7 @@ def declarations() -> list[Declaration]:
     """Returns the declarations of the linter and of all installed systems."""
     for_files = [entry.mistakes for entry in TEXT_FORMATS] + [entry.mistakes for entry in CONFIG_FORMATS]
     listed = [declaration for entry in (rule_runner.BUILT_IN, *LINT_RULES) for declaration in entry.declarations]
-    return [*declared_in(objects, evaluation), *listed, *declared_in(*for_files)]
+    return [*declared_in(objects, refusals, evaluation), *listed, *declared_in(*for_files)]
 
 
 def rules() -> dict[Rule, list[str]]:

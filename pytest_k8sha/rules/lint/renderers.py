@@ -7,29 +7,43 @@ import os
 import re
 import shutil
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands, limits
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.rules.lint.api_versions import SERVED
-from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE, ReleaseKind
-from pytest_k8sha.rules.lint.unrendered import CHART, Package, real_path
+from pytest_k8sha.rules.lint.outcomes import NoResultError, Outcome, Status
+from pytest_k8sha.rules.lint.skipped import ReleaseKind
+from pytest_k8sha.rules.lint.unrendered import CHART, Package, real_path, text_of
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.processes import Completed
 
 TIMEOUT = 60.0
 OUTPUT_SIZE = 32 * limits.MIB
 
 _OFFLINE = {"KUBECONFIG": os.devnull, "KUBERNETES_MASTER": "none://none", "GIT_ALLOW_PROTOCOL": "none"}
 """Some distributions of kubectl ask the default server for its version, whatever the subcommand."""
-_REASONS = {"missing in charts/": "a dependency is not in charts/", "execution error at": NEEDS_VALUE}
+_TEMPLATE = re.compile(r"(?m)^[^#\n\"']*(?:\{\{|\{%)|^\s*\$\{?\w+\}?\s*$")
+"""Matches an unquoted expression of a template engine, and a variable that stands for whole lines."""
+_ENCRYPTED = b"\0GITCRYPT"
+
+
+class OptionalFile(str):
+    """The name of a values file that is left out if it does not exist."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True)
 class Release:
     """How a folder is deployed. ``path`` is relative to the root of the repository, and None if it is in another one.
     ``namespace`` is for objects without one, and ``overlay`` has the fields of a kustomization that are applied last.
-    ``values`` are the values of a chart, lowest precedence first: mappings, or files relative to the chart."""
+    ``values`` are the values of a chart, lowest precedence first: mappings, or files relative to the chart.
+    ``builds_folders`` means that its controller also runs kustomize on a folder without a kustomization file."""
 
     path: str | None = None
     namespace: str = ""
@@ -39,6 +53,7 @@ class Release:
     variables: Mapping[str, str] | None = field(default=None, repr=False)
     recursive: bool = True
     obstacle: str = ""
+    builds_folders: bool = True
 
 
 Objects = Callable[[str], Sequence[dict[str, Any]]]
@@ -54,63 +69,167 @@ class LocalReleaseKind(ReleaseKind):
 
 def render(package: Package, folder: Path, release: Release) -> tuple[str, str]:
     """Returns the manifests of a package, or else why it was not rendered, with the command that renders it."""
+    outcome = attempt(package, folder, release)
+    return outcome.text, explanation(outcome)
+
+
+def explanation(outcome: Outcome) -> str:
+    """Returns why a package was not rendered, with what to do; empty if it was."""
+    return outcome.reason and f"{outcome.reason}; run `{outcome.command} | k8sha lint -`"
+
+
+def attempt(package: Package, folder: Path, release: Release) -> Outcome:
+    """Renders a package, or finds out whether it is broken."""
     from pytest_k8sha.core import temporary
 
-    is_chart, options = package.file.name == CHART, commands.Options(sorted(package.options))
+    is_chart = package.file.name == CHART
+    if package.refusal:
+        outcome = Outcome(Status.REFUSED, package.refusal)
+    elif package.obstacle or release.obstacle:
+        outcome = Outcome(Status.NOT_CHECKED, package.obstacle or release.obstacle)
+    else:
+        try:
+            with temporary.folder() as scratch:
+                outcome = (_chart if is_chart else _kustomization)(package, folder, release, scratch)
+        except NoResultError as error:
+            outcome = Outcome(Status.NOT_CHECKED, str(error))
+
+    if outcome.status is Status.REFUSED and not is_chart:
+        doubt = _other_cause(package, release)
+        outcome = Outcome(Status.UNDECIDED, doubt) if doubt else outcome
+
     template = "helm template {} {}" if is_chart else "kubectl kustomize {} {}"
-    text, reason = "", package.obstacle or release.obstacle
-    if not reason:
-        with temporary.folder() as scratch:
-            candidates = (_helm if is_chart else _kustomize)(package, folder, release, scratch)
-            text, reason = _run(candidates)
-            examples = sorted(folder.glob("ci/*-values.yaml"))  # the convention of chart-testing
-            if reason and is_chart and examples and release.path is None:
-                text, again = _run(_helm(package, folder, Release(values=[f"ci/{examples[0].name}"]), scratch))
-                reason = again and reason
-    return text, reason and f"{reason}; run `{commands.command(template, options, folder)} | k8sha lint -`"
+    return replace(outcome, command=commands.command(template, commands.Options(sorted(package.options)), folder))
 
 
-def _helm(package: Package, folder: Path, release: Release, scratch: Path) -> list[list[str]]:
+def _chart(package: Package, folder: Path, release: Release, scratch: Path) -> Outcome:
+    from pytest_k8sha.rules.lint.charts.diagnosis import Chart  # it imports tarfile
+
+    helm = partial(_helm, package, release, scratch)
+    is_deployed = release.path is not None
+    if is_deployed:
+        has_variables = release.variables is not None and "${" in repr(release.values)
+        has_other_values = has_variables or any(folder.glob(".argocd-source*.yaml"))
+    else:
+        has_other_values = package.is_dependency
+
+    absent = [name for name in release.values if isinstance(name, OptionalFile) and not (folder / name).is_file()]
+    values = [layer for layer in release.values if layer not in absent]
+    outcome = Chart(folder, values, helm, scratch, is_deployed, has_other_values).render()
+
+    if outcome.status is not Status.RENDERED:
+        control = scratch / "control"
+        control.mkdir()
+        (control / CHART).write_text("apiVersion: v2\nname: control\nversion: 1.0.0\n")
+        if _helm(package, Release(), scratch, control, (), validate=False).code:
+            raise NoResultError("helm does not work, or is older than 3.16")
+    return outcome
+
+
+def _helm(
+    package: Package,
+    release: Release,
+    scratch: Path,
+    chart: Path,
+    values: Sequence[Mapping[str, Any] | str],
+    validate: bool,  # noqa: FBT001
+) -> Completed:
+    """Renders ``chart``, which is the package or a copy of it. Validation downloads what a schema refers to."""
     files = []
-    for number, values in enumerate(release.values):
-        files.append(real_path(folder / values) if isinstance(values, str) else scratch / f"{number}.json")
-        if not isinstance(values, str):
-            files[-1].write_text(json.dumps(values, ensure_ascii=False), errors="replace")
+    for number, layer in enumerate(values):
+        if isinstance(layer, str):
+            files.append(real_path(package.folder / layer))
+        else:
+            files.append(scratch / f"{number}.json")
+            files[-1].write_text(json.dumps(layer, ensure_ascii=False), "utf-8", errors="replace")
+
     name = re.sub(r"[^a-z0-9]+", "-", (release.name or package.chart_name).lower())[:53].strip("-") or "release"
     kinds = ",".join(f"{version},{version}/{kind}" for kind, version in SERVED.items())
     quoted = ['"' + str(file).replace('"', '""') + '"' for file in files]  # helm reads the option as CSV
-    options = commands.options(namespace=release.namespace or "default", values=quoted, api_versions=kinds)
-    # Validation would download what values.schema.json refers to, also for packaged subcharts.
-    template = "helm template --skip-tests --skip-schema-validation=true {} {} {}"
-    return [commands.argv(template, options, name, real_path(folder))]
+    options = commands.options(
+        namespace=release.namespace or "default",
+        values=quoted,
+        api_versions=kinds,
+        skip_schema_validation="false" if validate else "true",
+    )
+    return _run([commands.argv("helm template --skip-tests {} {} {}", options, name, real_path(chart))])
 
 
-def _kustomize(package: Package, folder: Path, release: Release, scratch: Path) -> list[list[str]]:
+def _kustomization(package: Package, folder: Path, release: Release, scratch: Path) -> Outcome:
     target = real_path(folder)
     if release.overlay or package.file == folder:
         overlay = {"resources": ["."], **release.overlay}
         for key in overlay.keys() & {"resources", "components"}:
             overlay[key] = [os.path.relpath(target / name, real_path(scratch)) for name in overlay[key]]
-        (scratch / "kustomization.yaml").write_text(json.dumps(overlay, ensure_ascii=False), errors="replace")
+        (scratch / "kustomization.yaml").write_text(json.dumps(overlay, ensure_ascii=False), "utf-8", errors="replace")
         target = scratch
+
+    done = _kustomize(target)
+    if not done.code:
+        return Outcome(Status.RENDERED, text=done.stdout)
+
+    # An older release would refuse valid fields. It does not know sortOptions.
+    (scratch / "kustomization.yaml").write_text("resources: []\nnamePrefix: a\nsortOptions: {order: fifo}\n")
+    if _kustomize(scratch).code:
+        raise NoResultError("kustomize does not work, or is older than 5.0")
+    return Outcome(Status.REFUSED, "kustomize does not build it")
+
+
+def _kustomize(folder: Path) -> Completed:
     options = commands.options(load_restrictor="LoadRestrictionsNone")  # as Flux does
-    return [commands.argv(line, options, target) for line in ("kustomize build {} {}", "kubectl kustomize {} {}")]
+    return _run([commands.argv(line, options, folder) for line in ("kustomize build {} {}", "kubectl kustomize {} {}")])
 
 
-def _run(candidates: Sequence[Sequence[str]]) -> tuple[str, str]:
+def _other_cause(package: Package, release: Release) -> str:
+    """Returns why a kustomization that kustomize refuses may still be deployed; empty if nothing suggests that."""
+    if package.file == package.folder:  # the linter has listed the files of a release's folder
+        folder = real_path(package.folder)
+        ignores_files = any(os.path.lexists(parent / ".sourceignore") for parent in (folder, *folder.parents))
+        below = [real_path(file).parts[len(folder.parts) :] for file in package.manifests]
+        has_hidden_files = any(part.startswith(".") for parts in below for part in parts)
+        if ignores_files or has_hidden_files or not release.builds_folders:
+            return "kustomize does not build it, but its release may read other files"
+    if release.path is not None and len(package.inputs) <= 1 and not package.refusal:
+        return "has no resources, which its controller may accept"
+
+    if any(map(_is_template, (*package.kustomizations, *package.manifests, *package.patches))):
+        return "has a file that is a template"
+    if any(map(_is_encrypted, package.inputs)):
+        return "has a file that is encrypted"
+    return ""
+
+
+def _is_template(file: Path) -> bool:
+    """A block of text, such as an alerting rule, may have expressions in a file that is no template."""
+    outside_blocks = re.sub(r"(?m)^( *)\S.*[|>][-+\d]* *\n(?:\1 .*\n| *\n)*", "", text_of(file) + "\n")
+    return bool(_TEMPLATE.search(outside_blocks))
+
+
+def _is_encrypted(file: Path) -> bool:
+    try:
+        with file.open("rb") as stream:
+            return stream.read(len(_ENCRYPTED)) == _ENCRYPTED
+    except OSError:
+        return False
+
+
+def _run(candidates: Sequence[Sequence[str]]) -> Completed:
+    """Runs the first command whose program is installed. Raises `NoResultError`."""
     from pytest_k8sha.core import processes
 
     argv = next((argv for argv in candidates if shutil.which(argv[0])), None)
     if argv is None:
-        return "", f"{' or '.join(argv[0] for argv in candidates)} is not on PATH"
+        raise NoResultError(f"{' or '.join(argv[0] for argv in candidates)} is not on PATH")
+
     env = {name: value for name, value in os.environ.items() if not name.startswith(("HELM_", "KUBE", "KUSTOMIZE_"))}
     env.setdefault("GOGC", "400")  # they end within seconds, so collecting garbage less often saves a seventh
     try:
         done = processes.run(argv, timeout=TIMEOUT, env=env | _OFFLINE | {"HELM_NO_PLUGINS": "1"}, check=False)
     except (ProgramFailed, ProgramUnavailable):
-        return "", f"{argv[0]} did not start, or did not end within {TIMEOUT:g} s"
-    if done.code:
-        return "", next((reason for sign, reason in _REASONS.items() if sign in done.stderr), f"{argv[0]} failed")
+        raise NoResultError(f"{argv[0]} did not start, or did not end within {TIMEOUT:g} s") from None
+
+    if done.code < 0:
+        raise NoResultError(f"{argv[0]} was stopped by signal {-done.code}")
     if len(done.stdout) > OUTPUT_SIZE:
-        return "", f"its manifests are larger than {limits.size_text(OUTPUT_SIZE)}"
-    return done.stdout, ""
+        raise NoResultError(f"its manifests are larger than {limits.size_text(OUTPUT_SIZE)}")
+    return done

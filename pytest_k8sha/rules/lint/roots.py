@@ -21,6 +21,8 @@ from pytest_k8sha.rules.lint.unrendered import CHART, KIND, Package, joined, kus
 if TYPE_CHECKING:
     from concurrent.futures import Executor, Future
 
+    from pytest_k8sha.rules.lint.outcomes import Outcome
+
 MAX_RELEASES = 1000
 _CUSTOM_GROUP = re.compile(r"\napiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/")  # ten times as fast as with ^
 _VARIABLE = re.compile(r"(?<!\$)\$\{(\w+)(?::?[=-]([^{}$]*))?\}")
@@ -28,22 +30,29 @@ _VARIABLE = re.compile(r"(?<!\$)\$\{(\w+)(?::?[=-]([^{}$]*))?\}")
 
 @dataclass(eq=False)
 class Rendering:
-    """One package as it is deployed. ``output`` is None if its files need no rendering."""
+    """One package as it is deployed. ``output`` is None if its files need no rendering. ``validation``
+    then shows whether kustomize accepts them together."""
 
     package: Package
     release: Release
-    output: Future[tuple[str, str]] | None
+    output: Future[Outcome] | None
+    validation: Future[Outcome] | None = None
     _parsed: dict[str, list[dict[str, Any]]] = field(default_factory=dict, init=False)
 
     @property
+    def outcome(self) -> Outcome | None:
+        attempt = self.output or self.validation
+        return attempt.result() if attempt else None
+
+    @property
     def obstacle(self) -> str:
-        return self.output.result()[1] if self.output else ""
+        return renderers.explanation(self.output.result()) if self.output else ""
 
     @cached_property
     def text(self) -> str:
         if self.output is None:
             return "\n---\n".join(map(text_of, self.package.manifests))
-        variables, text = self.release.variables or {}, self.output.result()[0]
+        variables, text = self.release.variables or {}, self.output.result().text
         return _VARIABLE.sub(lambda m: variables[m[1]] or m[2] or "" if m[1] in variables else m[0], text)
 
     @cached_property
@@ -91,6 +100,8 @@ def groups(roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[
         starts = [repository.start(root, root.file.parent, Release()) for root in roots]
         candidates = [repository.follow(start) for start in starts]
         candidates += [group for group in map(repository.follow, plain) if group.followed]
+        for attempt in repository.outputs.values():
+            attempt.result()  # leaving the block cancels what has not started
     kept, deployed = set(), set[Path]()
     for group, inputs in sorted(((group, group.inputs) for group in candidates), key=lambda pair: -len(pair[1])):
         if not inputs <= deployed:
@@ -105,7 +116,7 @@ class _Repository:
 
     cleanup: ExitStack
     tops: Sequence[Path]
-    outputs: dict[tuple[Path, str], Future[tuple[str, str]]] = field(default_factory=dict)
+    outputs: dict[tuple[Path, str], Future[Outcome]] = field(default_factory=dict)
 
     @cached_property
     def pool(self) -> Executor:
@@ -116,11 +127,17 @@ class _Repository:
         return pool
 
     def start(self, package: Package, folder: Path, release: Release) -> Rendering:
-        if not (package.needs_rendering or package.obstacle or release.variables is not None):
+        is_plain = not (package.needs_rendering or package.obstacle or release.variables is not None)
+        if is_plain and len(package.inputs) <= 1:  # it lists nothing
             return Rendering(package, release, None)
-        key = real_path(folder), repr(replace(release, path=None))
+
+        # The spelling of a release's path does not matter, but a chart without a release may lack values.
+        key = real_path(folder), repr(replace(release, path=None if release.path is None else ""))
         if key not in self.outputs:
-            self.outputs[key] = self.pool.submit(renderers.render, package, folder, release)
+            self.outputs[key] = self.pool.submit(renderers.attempt, package, folder, release)
+
+        if is_plain:
+            return Rendering(package, release, None, validation=self.outputs[key])
         return Rendering(package, release, self.outputs[key])
 
     def follow(self, first: Rendering) -> Group:

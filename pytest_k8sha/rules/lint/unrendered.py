@@ -43,7 +43,8 @@ parsed = lru_cache(maxsize=2048)(tree.parse)
 class Package:
     """A chart, a kustomization or a folder of manifests. ``file`` is its Chart.yaml or kustomization file, or the
     folder. ``inputs`` has the real paths of all of its files, and ``obstacle`` says why it must not be rendered.
-    ``unchanged`` has the manifests that are deployed as they are, each with the namespace that it gets."""
+    ``unchanged`` has the manifests that are deployed as they are, each with the namespace that it gets. ``refusal``
+    says why its program would refuse it. ``is_dependency`` means that another chart includes it by its path."""
 
     file: Path
     inputs: set[Path] = field(default_factory=set)
@@ -57,6 +58,12 @@ class Package:
     obstacle: str = ""
     options: set[str] = field(default_factory=set)
     problems: list[FileProblem] = field(default_factory=list)
+    refusal: str = ""
+    is_dependency: bool = False
+
+    @property
+    def folder(self) -> Path:
+        return self.file if isdir(self.file) else self.file.parent
 
     @classmethod
     def of(cls, folder: Path) -> Iterator[Package]:
@@ -68,7 +75,7 @@ class Package:
         if isfile(folder / CHART):
             files = [file for file in source.listing(folder).files if not _is_chart_crd(file)]
             package = cls(folder / CHART, {*map(real_path, files)}, needs_rendering=True)
-            data = next(iter(package._documents(package.file)), {})
+            data = mapping_in(text_of(package.file))  # helm decides whether it is valid
             package.chart_name, package.is_component = str(data.get("name")), data.get("type") == "library"
             if data.get("dependencies") or isfile(folder / "requirements.yaml"):
                 package.options.add("--dependency-update")
@@ -81,6 +88,8 @@ class Package:
         self.inputs.add(real_path(file))
         self.kustomizations.append(file)
         documents, start = self._documents(file), len(self.manifests)
+        if isfile(file) and not file.stat().st_size:
+            self.refusal = f"{file} is empty"
         for data in documents:
             self.add_fields(file, data)
             self.note_changes(file, data, start)
@@ -99,7 +108,7 @@ class Package:
         self.needs_rendering |= not {*data} <= {"apiVersion", "kind", "metadata", "resources"}
         resources = data.get("resources") or []
         if not isinstance(resources, list) or any(isinstance(name, dict | list) for name in resources):
-            self.obstacle = "its resources are not a list of paths"
+            self.obstacle = self.refusal = "its resources are not a list of paths"
         if any(key.casefold().startswith("helmchart") for key in data):
             self.obstacle = "has helmCharts"
             self.options.add("--enable-helm")
@@ -124,11 +133,15 @@ class Package:
             self.inputs.add(real_path(path))
             if key in _PLUGINS:
                 self._add_plugins(file, text_of(path))
+        elif isdir(path) and key in _PLUGINS:
+            self.obstacle = "includes a folder of plugins"
         elif isdir(path):
-            self.obstacle = "includes a folder of plugins, or one without a kustomization file"
+            self.obstacle = "includes a folder without a kustomization file"
+            if not may_be_added_later(path / KUSTOMIZATIONS[0]):
+                self.refusal = f"it includes {path}, which is a folder without a kustomization file"
         else:
             self.obstacle = "includes a file that does not exist"
-            if key in _RESOURCES | _PATCHES and not _may_be_added_later(path):
+            if not may_be_added_later(path):
                 line = text_of(file).partition(name)[0].count("\n") + 1
                 self.problems.append(FileProblem(str(file), line, "", f"includes {name}, which does not exist"))
 
@@ -173,6 +186,7 @@ def find(files: Collection[Path], explicit: Collection[Path]) -> Unrendered:
     candidates = {
         path for file, path in real.items() if file not in explicit or file.name in KUSTOMIZATIONS or path in in_charts
     }
+    _mark_dependencies([package for package in packages if package.file.name == CHART])
     included: set[Path] = set()
     for package in sorted(packages, key=lambda package: (package.is_component, -len(package.inputs))):
         if package.inputs & candidates and real_path(package.file) not in included:
@@ -191,8 +205,35 @@ def find(files: Collection[Path], explicit: Collection[Path]) -> Unrendered:
     return result
 
 
+def _mark_dependencies(charts: list[Package]) -> None:
+    included = set()
+    for chart in charts:
+        declared = dependencies_in(text_of(chart.file), text_of(chart.folder / "requirements.yaml"))
+        paths = [url.removeprefix("file://") for url in declared.values() if url.startswith("file://")]
+        included |= {real_path(joined(chart.folder, path)) for path in paths}
+
+    for chart in charts:
+        chart.is_dependency = real_path(chart.folder) in included
+
+
+def dependencies_in(*texts: str) -> dict[str, str]:
+    """Returns the repository of each dependency that a Chart.yaml or a requirements.yaml declares."""
+    repositories = {}
+    for text in texts:
+        declared = mapping_in(text).get("dependencies")
+        for entry in declared if isinstance(declared, list) else ():
+            if isinstance(entry, dict) and entry.get("name"):
+                repositories[str(entry["name"])] = str(entry.get("repository") or "")
+    return repositories
+
+
+def mapping_in(text: str) -> dict[str, Any]:
+    """Returns the first mapping of a YAML text, or an empty one."""
+    return next((document.root.plain() for document in parsed(text)[0] if document.root.entries), {})
+
+
 def not_checked(package: Package, reason: str) -> Skipped:
-    name = str(package.file if isdir(package.file) else package.file.parent)
+    name = str(package.folder)
     return Skipped("chart" if package.file.name == CHART else "kustomization", name, reason, name)
 
 
@@ -225,8 +266,11 @@ def _references(key: str, value: Any) -> Iterator[tuple[str, str]]:
         yield key, value.split("=", 1)[-1] if key == "files" else value
 
 
-def _may_be_added_later(path: Path) -> bool:
-    """Whether a missing path has a variable, or Git ignores it or has it in a submodule."""
+def may_be_added_later(path: Path) -> bool:
+    """Whether a missing path has a variable or an example to copy, or Git ignores it or has it in a submodule."""
+    if any(isfile(f"{path}.{suffix}") for suffix in ("example", "sample", "template", "dist")):
+        return True
+
     real = real_path(path)
     for folder in real.parents:
         for line in (text_of(folder / ".gitignore") + "\n" + text_of(folder / ".gitmodules")).splitlines():

@@ -7,7 +7,7 @@ from typing import Any
 
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.extension import ReleaseKind
-from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Objects, Release
+from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Objects, OptionalFile, Release
 
 BOOTSTRAP = "flux-system"
 """The GitRepository that ``flux bootstrap`` creates for the repository itself."""
@@ -33,6 +33,8 @@ def _helm_release(obj: dict[str, Any], objects: Objects) -> Release:
         return Release(namespace=namespace)
     values: list[Any] = [posixpath.relpath(file, path) for file in chart.get("valuesFiles") or []]
     obstacle = "its HelmRelease has postRenderers" if spec.get("postRenderers") else ""
+    if chart.get("ignoreMissingValuesFiles"):
+        values = [OptionalFile(file) for file in values]
     for reference in spec.get("valuesFrom") or []:
         text = _data(reference, objects).get(reference.get("valuesKey", "values.yaml"))
         if text is None or reference.get("targetPath"):
@@ -54,7 +56,8 @@ def _application(obj: dict[str, Any], _: Objects) -> Release:
     inline = [dict(helm["valuesObject"])] if "valuesObject" in helm else inline
     values = [*map(str, helm.get("valueFiles") or []), *inline]
     name = str(helm.get("releaseName") or obj["metadata"]["name"])
-    return Release(path, namespace, name, overlay, values, recursive=bool(directory.get("recurse")))
+    is_recursive = bool(directory.get("recurse"))
+    return Release(path, namespace, name, overlay, values, recursive=is_recursive, builds_folders=False)
 
 
 def _overlay(spec: dict[str, Any], other: str) -> dict[str, Any]:

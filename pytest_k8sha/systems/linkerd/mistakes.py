@@ -15,4 +15,5 @@ INEFFECTIVE_ROUTE = Rule(
     "A traffic split, route or profile that Linkerd does not apply as written",
     "Requests fail, or go to other backends than intended.",
     "route with one HTTPRoute whose backends exist",
+    broken_warnings=("zero-weights", "no-port", "unknown-port"),
 )

@@ -21,6 +21,7 @@ CLOSED_PORT = Rule(
     "A Service whose target port is closed",
     "Every connection to the Service is refused.",
     "set targetPort to 80, or mount a configuration that listens on the port",
+    broken_warnings=("closed-port",),
 )
 UNKNOWN_ANNOTATION = Rule(
     "LNT-105",

@@ -31,6 +31,7 @@ INCOMPLETE = Rule(
     "Flags with which Thanos omits, duplicates or damages data",
     "Queries succeed, but their results are wrong.",
     "correct the flags",
+    broken_warnings=("compactor-exits",),
 )
 
 REMOVED_IN = (0, 38)

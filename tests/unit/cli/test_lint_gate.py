@@ -104,14 +104,14 @@ def test_an_entry_point_comes_before_another_workload() -> None:
     ("text", "code"),
     [
         ("apiVersion: v1\nkind: Service\nmetadata: [\n", 1),
-        ('apiVersion: v1\nkind: Service\nmetadata:\n  {{- include "labels" . }}\n', 0),
+        ('apiVersion: v1\nkind: Service\nmetadata:\n  {{- include "labels" . }}\n', 5),
         ("site: [\n", 0),
-        (yaml.safe_dump(workload(replicas="${REPLICAS}")[0]), 0),
+        (yaml.safe_dump(workload(replicas="${REPLICAS}")[0]), 5),
     ],
     ids=["unparsable", "template", "other program", "variable"],
 )
 def test_only_an_unparsable_manifest_is_broken(text: str, code: int) -> None:
-    """The others are named as not checked."""
+    """The others are named as not checked. A gate that could check none of the manifests is not green."""
     Path("input.yaml").write_text(text)
     assert "not checked: input.yaml" in k8sha("lint", ".", *BROKEN, code=code)
 
@@ -359,6 +359,7 @@ def test_a_misspelt_or_misplaced_field_is_broken(name: str, code: int) -> None:
 )
 def test_a_placeholder_is_not_checked(name: str, code: int) -> None:
     write("app.yaml", service(name, "web"))
+    write("cart.yaml", *workload("cart"))
     assert ("not checked: app.yaml" in k8sha("lint", ".", *BROKEN, code=code)) == (not code)
     k8sha("lint", ".", code=1)
 
@@ -366,11 +367,13 @@ def test_a_placeholder_is_not_checked(name: str, code: int) -> None:
 @pytest.mark.parametrize(("path", "code"), [("patches/web/replicas.yaml", 0), ("web-patch.yaml", 0), ("web.yaml", 1)])
 def test_a_patch_without_its_kustomization_may_be_incomplete(path: str, code: int) -> None:
     write(path, {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": 2}})
+    write("cart.yaml", *workload("cart"))
     assert (f"not checked: {path}" in k8sha("lint", ".", *BROKEN, code=code)) == (not code)
 
 
 def test_a_resource_of_a_kustomization_is_no_patch_whatever_its_name() -> None:
     write("os-patch.yaml", service("Web", "web"))
+    write("cart.yaml", *workload("cart"))
     assert [entry["path"] for entry in linted(".", *BROKEN)["skipped"]][:1] == ["os-patch.yaml"]
     write("kustomization.yaml", {"resources": ["os-patch.yaml"]})
     assert "LNT-002" in k8sha("lint", ".", *BROKEN, code=1)
@@ -440,15 +443,16 @@ def test_an_absolute_path_makes_no_finding_new() -> None:
 )
 def test_a_missing_resource_is_excused_only_if_git_ignores_it(where: str, pattern: str, code: int) -> None:
     write("app/kustomization.yaml", {"resources": ["gone.yaml"]})
+    write("cart.yaml", *workload("cart"))
     git("init", "-q")
     Path(where, ".gitignore").write_text(pattern)
     k8sha("lint", ".", *BROKEN, code=code)
 
 
-def test_a_kustomization_whose_resources_are_not_paths_is_named() -> None:
+def test_a_kustomization_whose_resources_are_not_paths_is_broken() -> None:
     write("app/kustomization.yaml", {"resources": [{"path": "web.yaml"}]})
     write("app/web.yaml", service("Web", "web"))
-    assert "not checked: app" in k8sha("lint", ".", *BROKEN)
+    assert "LNT-121" in k8sha("lint", ".", *BROKEN, code=1)
 
 
 def test_a_manifest_beside_the_templates_of_a_chart_is_named() -> None:
@@ -456,7 +460,8 @@ def test_a_manifest_beside_the_templates_of_a_chart_is_named() -> None:
     write("values.yaml", {"kind": "DaemonSet"})
     write("templates/web.yaml", *workload())
     write("deploy/cart.yaml", service("Cart", "cart"))
-    assert [entry["name"] for entry in linted(".", *BROKEN)["skipped"] if entry["type"] == "file"] == [
+    write("../plain.yaml", *workload("cart"))
+    assert [entry["name"] for entry in linted(".", "../plain.yaml", *BROKEN)["skipped"] if entry["type"] == "file"] == [
         "deploy/cart.yaml"
     ]
 

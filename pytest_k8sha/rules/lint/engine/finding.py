@@ -59,7 +59,7 @@ class Rule(str):
     ``fix`` describes what ``--fix`` does, and is empty if a person must decide. ``page`` is the rule's documentation,
     if that is not a section of a generated reference. An error of an LNT rule proves that something is broken: it is
     refused, or can never start, route, fire or restore. ``not_broken`` has the cause codes of the errors that do not,
-    and of the warnings that are only advice."""
+    and of the warnings that are only advice. ``broken_warnings`` has those of the warnings that prove it too."""
 
     id: str
     severity: Severity
@@ -69,6 +69,7 @@ class Rule(str):
     fix: str = ""
     page: str = ""
     not_broken: tuple[str, ...] = ()
+    broken_warnings: tuple[str, ...] = ()
 
     def __new__(cls, id: str, *_: object, **__: object) -> Self:  # noqa: A002
         return str.__new__(cls, id)

@@ -106,7 +106,8 @@ def test_rendered_input_is_never_fixed_and_no_secret_is_shown(tmp_path: Path) ->
     before = {file: file.read_bytes() for file in folder.rglob("*.yaml")}
     output = run(folder, "--fix", "--format", "json").output
     assert ("hunter2" in output, "(rendering" in output) == (False, False)
-    assert {Path(f["path"]).name for f in json.loads(output)["findings"]} == {"web.yaml", "db.yaml"}
+    names = {Path(finding["path"]).name for finding in json.loads(output)["findings"]}
+    assert names == {"web.yaml", "db.yaml", "kustomization.yaml"}
     assert {file: file.read_bytes() for file in folder.rglob("*.yaml")} == before
 
 

@@ -1,0 +1,219 @@
+"""Decides whether a chart that helm does not render is broken, or needs something that only its user has.
+
+The decision rests on what the chart declares, and on which changed copies of it render. The wording of helm's errors
+differs between releases, so they are only compared with each other and searched for the names of templates.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.rules.lint.charts import chart_files, placeholders, schemas
+from pytest_k8sha.rules.lint.charts.chart_files import Files, UnreadableChartError
+from pytest_k8sha.rules.lint.outcomes import Outcome, Status
+from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE
+from pytest_k8sha.rules.lint.unrendered import CHART, may_be_added_later
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.processes import Completed
+
+Values = Sequence[Mapping[str, Any] | str]
+"""Mappings, or files relative to the chart, with the lowest precedence first."""
+
+MAX_EXAMPLES = 4
+_EXAMPLES = ("ci/*-values.yaml", "values[-._]*.yaml", "values/*.yaml")  # the first is the convention of chart-testing
+_TEMPLATE_IN_ERROR = re.compile(r"[\w.-]+/((?:charts/[\w.-]+/)*templates/[\w./-]*\w)(?::(\d+))?")
+_GENERATED_CHART = re.compile(r"(?m)^(?:name|version): *[\"']?[^\s#]*(?:[$<%@]|\{\{|__)")
+_MAY_NEED_VALUE = "helm does not render it, and it may need a value"
+
+
+@dataclass
+class Chart:
+    """A chart with the ``values`` of a release. ``helm`` renders a folder with values; its last argument turns on
+    validation against the schema. ``is_deployed`` means that a release gives it all its values."""
+
+    folder: Path
+    values: Values
+    helm: Callable[[Path, Values, bool], Completed]
+    scratch: Path
+    is_deployed: bool = False
+    has_other_values: bool = False
+    """Whether a parent chart or a variable may give it values that are not in ``values``."""
+
+    def render(self) -> Outcome:
+        """Raises `NoResultError` if helm does not work."""
+        missing_files = [name for name in self.values if isinstance(name, str) and not _is_file(self.folder / name)]
+        if missing_files:
+            return self._without_values_file(missing_files[0])
+
+        try:
+            return self._render(chart_files.read(self.folder))
+        except UnreadableChartError:
+            done = self.helm(self.folder, self.values, False)  # noqa: FBT003
+            if done.code:
+                return Outcome(Status.UNDECIDED, "helm does not render it, and its files cannot be copied")
+            return Outcome(Status.RENDERED, text=done.stdout)
+
+    def _without_values_file(self, name: str) -> Outcome:
+        is_elsewhere = re.search(r"^/|[:*]", name)  # from the root of the repository, a URL, or a pattern
+        if is_elsewhere or may_be_added_later(self.folder / name):
+            return Outcome(Status.NOT_CHECKED, "its release has values that are not in the files")
+        return Outcome(Status.REFUSED, f"the values file {name} does not exist")
+
+    def _render(self, files: Files) -> Outcome:
+        if not schemas.is_json(files):
+            return Outcome(Status.REFUSED, f"{schemas.SCHEMA} is not JSON")
+
+        done = self.helm(self.folder, self.values, schemas.are_local(files))
+        if not done.code:
+            return Outcome(Status.RENDERED, text=done.stdout)
+        if _GENERATED_CHART.search(chart_files.text(files, PurePosixPath(CHART))):
+            return Outcome(Status.UNDECIDED, f"its {CHART} has a placeholder")
+
+        missing = chart_files.add_dependencies(files, self.folder)
+        if missing.local:
+            return Outcome(Status.REFUSED, f"a local dependency does not exist: {listed(missing.local)}")
+
+        # Syntax does not depend on values or on what the dependencies contain.
+        files = chart_files.for_any_cluster(files)
+        parsed = self._copy(chart_files.only_parsed(files))
+        if parsed.code:
+            return self._refused(f"helm cannot parse its {CHART}, its values or a template", parsed)
+        if missing.remote:
+            return Outcome(Status.NOT_CHECKED, "a dependency is not in charts/")
+        if self._violates_schema(files):
+            return Outcome(Status.REFUSED, f"its values do not match {schemas.SCHEMA}")
+
+        done = self._copy(files)
+        if not done.code:
+            return Outcome(Status.RENDERED, text=done.stdout)
+        if self.is_deployed:
+            return self._failure_of_release(files, done)
+        return self._with_example_values(files) or self._failure_with_defaults(files, done)
+
+    def _violates_schema(self, files: Files) -> bool:
+        """Without a release, a value that is missing or empty is one that the user supplies."""
+        if not schemas.are_local(files) or self.has_other_values:
+            return False
+        if self.is_deployed:
+            return bool(self._copy(chart_files.only_parsed(files), validate=True).code)
+
+        empty = placeholders.empty_values(chart_files.default_values(files))
+        lenient = chart_files.only_parsed(schemas.with_optional_values(files))
+        return bool(self._copy(lenient, placeholders.set_to(None, empty), validate=True).code)
+
+    def _with_example_values(self, files: Files) -> Outcome | None:
+        examples = [file for pattern in _EXAMPLES for file in sorted(self.folder.glob(pattern))]
+        for example in examples[:MAX_EXAMPLES]:
+            done = self._copy(files, str(example.relative_to(self.folder)))
+            if not done.code:
+                return Outcome(Status.RENDERED, text=done.stdout)
+        return None
+
+    def _failure_of_release(self, files: Files, failure: Completed) -> Outcome:
+        """A release must give each required value, but its chart may ask the cluster for an API or an object."""
+        templates = "".join(self._failing_templates(files, failure))
+        if self.has_other_values or _reads_objects(templates):
+            return Outcome(Status.UNDECIDED, _MAY_NEED_VALUE)
+
+        if ".Capabilities" in templates:
+            lenient = self._copy(placeholders.without_demands(files))
+            if not _is_same_error(failure, lenient):
+                return Outcome(Status.UNDECIDED, "helm does not render it, and it may need an API of the cluster")
+        return self._refused("helm does not render it with the values of its release", failure)
+
+    def _failure_with_defaults(self, files: Files, failure: Completed) -> Outcome:
+        lenient = placeholders.without_demands(files)
+        with_placeholders = self._copy(lenient)
+        if not with_placeholders.code:
+            return Outcome(Status.NEEDS_VALUE, NEEDS_VALUE)
+
+        # A chart also asks for a value by declaring it empty, such as the tag in `image: web:{{ .Values.tag }}`.
+        defaults = chart_files.default_values(files)
+        templates = self._failing_templates(files, with_placeholders)
+        empty = placeholders.printed_values(templates) & {*placeholders.empty_values(defaults)}
+        if empty and not self._copy(lenient, placeholders.set_to(placeholders.PLACEHOLDER, empty)).code:
+            return Outcome(Status.NEEDS_VALUE, NEEDS_VALUE)
+
+        lacks_values = self.has_other_values or chart_files.VALUES not in files or self._schema_lacks_values(files)
+        if lacks_values or _reads_objects("".join(templates)):
+            return Outcome(Status.UNDECIDED, _MAY_NEED_VALUE)
+        if _is_same_error(failure, with_placeholders):
+            return self._refused("helm does not render it with its default values", failure)
+        return self._failure_after_demand(files, with_placeholders)
+
+    def _failure_after_demand(self, files: Files, failure: Completed) -> Outcome:
+        """Judges a chart that demands a value, and fails with a placeholder too. That may be of the wrong type."""
+        without_placeholders = self._copy(placeholders.without_demands(files, placeholder=False))
+        if not without_placeholders.code:
+            return Outcome(Status.NEEDS_VALUE, NEEDS_VALUE)
+
+        with_fail = self._copy(placeholders.without_demands(files, keep_fail=True))
+        is_constant = _is_same_error(failure, without_placeholders) and _is_same_error(failure, with_fail)
+
+        templates = [chart_files.text(files, path) for path in files if chart_files.is_template(files, path)]
+        required = {path[0] for path in placeholders.required_values(templates)}
+        used = {path[0] for path in placeholders.values_in("\n".join(self._failing_lines(files, failure)))}
+        is_in_subchart = any(path.parts[0] == "charts" for path, _ in _positions(failure))
+        if is_constant and required.isdisjoint(used) and not is_in_subchart:
+            return self._refused("helm does not render it, even if its required values are given", failure)
+        return Outcome(Status.UNDECIDED, _MAY_NEED_VALUE)
+
+    def _schema_lacks_values(self, files: Files) -> bool:
+        """Whether the schema demands a value that has no default."""
+        return schemas.are_local(files) and bool(self._copy(chart_files.only_parsed(files), validate=True).code)
+
+    def _copy(self, files: Files, *values: Mapping[str, Any] | str, validate: bool = False) -> Completed:
+        """Renders a copy of the chart with further values. All copies have one path, which an error may contain."""
+        folder = self.scratch / "chart"
+        shutil.rmtree(folder, ignore_errors=True)
+        chart_files.write(files, folder)
+        return self.helm(folder, [*self.values, *values], validate)
+
+    def _refused(self, reason: str, failure: Completed) -> Outcome:
+        for path, line in _positions(failure):
+            file = self.folder / path.with_name(path.name.removeprefix("_unused_"))
+            if _is_file(file):
+                return Outcome(Status.REFUSED, reason, position=(file, line or 1))
+        return Outcome(Status.REFUSED, reason)
+
+    @staticmethod
+    def _failing_templates(files: Files, failure: Completed) -> list[str]:
+        """Returns the templates that an error names. The folder of a subchart need not have its name."""
+        names = {path.name for path, _ in _positions(failure) if path not in files}
+        paths = {path for path, _ in _positions(failure)} | {path for path in files if path.name in names}
+        return [chart_files.text(files, path) for path in paths]
+
+    @staticmethod
+    def _failing_lines(files: Files, failure: Completed) -> list[str]:
+        """Returns the lines that an error names, or the whole template if it names no line."""
+        lines = []
+        for path, line in _positions(failure):
+            template = chart_files.text(files, path).split("\n")
+            lines += template[line - 1 : line] if line else template
+        return lines
+
+
+def _positions(failure: Completed) -> list[tuple[PurePosixPath, int]]:
+    """Returns the templates that an error names, each with a line or 0."""
+    return [(PurePosixPath(path), int(line or 0)) for path, line in _TEMPLATE_IN_ERROR.findall(failure.stderr)]
+
+
+def _is_same_error(first: Completed, second: Completed) -> bool:
+    # The order of helm's warnings varies.
+    return bool(second.code) and sorted(first.stderr.splitlines()) == sorted(second.stderr.splitlines())
+
+
+def _reads_objects(template: str) -> bool:
+    return bool(re.search(r"\blookup +[\"$.(]", template))
+
+
+def _is_file(path: Path) -> bool:
+    return os.path.isfile(path)  # noqa: PTH113 - never raises
