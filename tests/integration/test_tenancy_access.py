@@ -17,7 +17,7 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import access, diagnostics, leftovers, template
-from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.tenancy import (
     access_matrix,
     escalation,
@@ -202,6 +202,18 @@ def test_what_remains_of_a_tenant_is_found(east: Cluster, leaky: Tenant) -> None
     assert f"RoleBinding {leaky.namespace}/tenant-admins" in found
     assert f"Namespace {leaky.namespace}" in found
     assert not [text for text in found if "kube-system" in text]
+
+
+@pytest.mark.parametrize("identity", [{"account": "default", "namespace": "kube-public"}, {"user": "default"}])
+def test_a_neighbours_name_in_a_users_name_reveals_nothing(east: Cluster, identity: dict[str, str]) -> None:
+    """Both denials contain the user's name, and here that contains the name of the neighbour's namespace."""
+    visitor = Tenant(east, "visitor", ("kube-public",), {"workload": Persona(east, "workload", **identity)})
+    neighbour = Tenant(east, "neighbour", ("default",), {})
+    judge = Judge()
+
+    visibility.judge_existence(judge, east, [visitor, neighbour])
+
+    assert [finding.verdict for finding in judge.findings] == [Verdict.PASSED]
 
 
 def test_one_open_neighbour_among_many_is_seen(east: Cluster, leaky: Tenant) -> None:

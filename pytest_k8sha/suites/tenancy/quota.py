@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from fractions import Fraction
@@ -206,8 +207,19 @@ def judge_quota_denial(judge: Judge, subject: str, error: RequestError, resource
 
 
 def _names(message: str, resource: str) -> bool:
+    """Returns whether a denial names the resource as its cause. Any denial does for an empty ``resource``."""
+    if not resource:
+        return True
+
+    # Each denial of a pod begins with "pods", and a quota may be named after a resource.
+    cause = re.sub(r"^.*? is forbidden: ((exceeded|failed) quota: \S+)?", "", message)
+
+    # "services" is not "services.nodeports".
+    if re.search(rf"(?<![\w.-]){re.escape(resource)}(?![\w-]|\.\w)", cause):
+        return True
+
     short = {full: alias for alias, full in ALIASES.items()}.get(resource, resource)
-    return resource in message or f" {short}=" in message
+    return f" {short}=" in cause
 
 
 @_check(

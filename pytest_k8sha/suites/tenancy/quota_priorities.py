@@ -61,7 +61,7 @@ def _judge_class(
     judge = about_namespace(judge, tenant.namespace)
     subject = f"{tenant.namespace}: pods of priority class {name}"
     cpu = min((q.left("requests.cpu") for q in scoped if "requests.cpu" in q.hard), default=None)
-    resource = "pods"
+    resource = ""  # a quota that refuses a small pod bounds the class, whichever resource it names
     if cpu is None or any(q.hard.get("pods") == 0 for q in scoped):
         pod = resource_limits.small(tenant, bound, priorityClassName=name)
     else:

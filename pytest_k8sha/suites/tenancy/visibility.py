@@ -198,9 +198,12 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         answers = [persona.client.answer(f"/api/v1/namespaces/{name}") for name in (namespace, absent)]
         subject = f"{persona}: whether there is a namespace, asked {format_namespaces(namespaces)}"
         statuses = [answer.status for answer in answers]
-        messages = [str(answer.body.get("message", "")) for answer in answers]
-        messages = [messages[0].replace(namespace, "…"), messages[1].replace(absent, "…")]
-        if statuses == [403, 403] and messages[0] == messages[1]:
+        about_neighbour, about_absent = (str(answer.body.get("message", "")) for answer in answers)
+
+        # Only the random name is replaced. The neighbour's name may also be part of the user's name, or any other word.
+        is_same_message = about_absent.replace(absent, namespace) == about_neighbour
+
+        if statuses == [403, 403] and is_same_message:
             scoped.ok(subject, "both are denied with the same message")
             cloud_roles.report_unseen(judge, persona)
         elif statuses[0] in {200, 403} and statuses[1] in {403, 404}:

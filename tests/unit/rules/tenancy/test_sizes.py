@@ -129,6 +129,29 @@ def test_what_a_quota_gives_back_meanwhile_is_no_breach(obeyed: bool, verdict: V
     assert [finding.verdict for finding in judge.findings] == [verdict, verdict]
 
 
+@pytest.mark.parametrize(
+    ("resource", "kind", "exceeded", "verdict"),
+    [
+        ("pods", "pods", "pods", Verdict.PASSED),
+        ("pods", "pods", "count/pods", Verdict.PASSED),
+        ("requests.cpu", "pods", "cpu", Verdict.PASSED),
+        ("pods", "pods", "requests.cpu", Verdict.INCONCLUSIVE),
+        ("services", "services", "services.nodeports", Verdict.INCONCLUSIVE),
+    ],
+)
+def test_a_denial_proves_only_the_limit_that_was_exceeded(
+    resource: str, kind: str, exceeded: str, verdict: Verdict
+) -> None:
+    """The kind of the object and the name of the quota are in the message too, and may equal the resource."""
+    message = f'{kind} "one" is forbidden: exceeded quota: {kind}, requested: {exceeded}=1, limited: {exceeded}=4'
+    error = ApiError(403, method="POST", path="", reason="Forbidden", message=message)
+    judge = Judge()
+
+    quota.judge_quota_denial(judge, "one more", error, resource, [kind])
+
+    assert judge.conclude()[0] is verdict
+
+
 def test_a_quota_with_a_scope_bounds_no_other_pods() -> None:
     """An ordinary pod is refused by it; one with a deadline (Terminating) would not be."""
     cluster: Any = Recounted("requests.cpu", 4, used=2, gone=0, obeyed=True, scopes=["NotTerminating"])
