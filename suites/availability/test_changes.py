@@ -17,8 +17,16 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.selection import WhatIf
 
 
+@pytest.fixture(scope="session")
+def _change(whatif: WhatIf) -> None:
+    """Comes before ``_copy_binaries``, because no programs are needed without a change."""
+    from pytest_k8sha.suites.availability import rehearsed_changes
+
+    rehearsed_changes.require_change(whatif)
+
+
 @pytest.fixture(scope="module")
-def rehearsal(cluster: Cluster, whatif: WhatIf, _copy_binaries: None) -> Iterator[Rehearsal]:
+def rehearsal(cluster: Cluster, whatif: WhatIf, _change: None, _copy_binaries: None) -> Iterator[Rehearsal]:
     from pytest_k8sha.suites.availability import rehearsed_changes
 
     with ExitStack() as stack:

@@ -13,6 +13,7 @@ from pytest_k8sha.rules.check_index import bundled_test
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
     from pytest_k8sha.suites.availability import rehearsed_losses
+    from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.sweep import Sweep
 
 
@@ -29,7 +30,17 @@ def sweep(cluster: Cluster, _copy_binaries: None, sweeps: rehearsed_losses.Sweep
     return sweeps.of(cluster)
 
 
+@pytest.fixture(scope="session")
+def _selection(whatif: WhatIf) -> None:
+    """Comes before ``_copy_binaries``, because no programs are needed without selected nodes."""
+    from pytest_k8sha.suites.availability import rehearsed_losses
+
+    rehearsed_losses.require_selection(whatif)
+
+
+_needs_selection = pytest.mark.usefixtures("_selection")
+
 test_workloads_recover_from_a_lost_zone = bundled_test("AVL-WIF-001")
 test_workloads_recover_from_a_lost_node = bundled_test("AVL-WIF-002")
 test_all_nodes_can_be_drained = bundled_test("AVL-WIF-003")
-test_workloads_recover_from_the_selected_loss = bundled_test("AVL-WIF-004")
+test_workloads_recover_from_the_selected_loss = _needs_selection(bundled_test("AVL-WIF-004"))

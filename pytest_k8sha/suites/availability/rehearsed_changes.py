@@ -23,11 +23,16 @@ if TYPE_CHECKING:
 _check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")
 
 
-def rehearse(cluster: Cluster, whatif: WhatIf, stack: ExitStack | None = None) -> Rehearsal:
+def require_change(whatif: WhatIf) -> None:
+    """Raises `NotEvaluated` if there is no change to rehearse."""
     if not whatif.change:
         raise NotEvaluated("no change was specified", remedy="run `k8sha whatif --change DIR`")
+
+
+def rehearse(cluster: Cluster, whatif: WhatIf, stack: ExitStack | None = None) -> Rehearsal:
     from pytest_k8sha.whatif.change import rehearsal
 
+    require_change(whatif)
     return rehearsal.rehearse(cluster, whatif.change, whatif.base, _journal(cluster), stack)
 
 

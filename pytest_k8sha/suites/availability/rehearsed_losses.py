@@ -119,11 +119,16 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
 )
 def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Sequence[str]) -> None:
     """Rehearses each ``--lose`` and ``--drain`` separately. Drained nodes stay cordoned."""
+    require_selection(whatif)
     select = partial(scenarios.selected, sweep.source.snapshot)
     selected = [*(select("lose", text) for text in whatif.lose), *(select("drain", text) for text in whatif.drain)]
-    if not selected:
-        raise NotEvaluated("no nodes are selected", remedy="use `k8sha whatif` with --lose or --drain")
     _judge(judge, sweep, selected, namespaces)
+
+
+def require_selection(whatif: WhatIf) -> None:
+    """Raises `NotEvaluated` if no nodes are selected for a loss or a drain."""
+    if not whatif.lose and not whatif.drain:
+        raise NotEvaluated("no nodes are selected", remedy="use `k8sha whatif` with --lose or --drain")
 
 
 def _judge(judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces: Sequence[str]) -> None:

@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha import reports
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core import processes
-from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
@@ -128,6 +129,21 @@ def test_without_a_copy_the_other_results_and_unrehearsed_patches_are_shown(home
     assert done.code == 1, done.stderr
     assert all(text in done.stdout for text in ("shop/api", "were not rehearsed", "(not rehearsed)")), done.stdout
     assert "Predicted" not in done.stdout
+
+
+def test_without_programs_only_the_requested_rehearsals_are_inconclusive(home, tmp_path):
+    """The checks of a change or of selected nodes need no programs if nobody gave a change or selected nodes."""
+    kubeconfig = home.kept("source").state.kubeconfig
+    no_programs = {"PATH": str(tmp_path), "K8SHA_CACHE": str(tmp_path), "K8SHA_MIRROR": "none"}
+    no_programs |= {"K8SHA_BIN_DIR": "", "KUBEBUILDER_ASSETS": ""}
+
+    home.run("check", SKIP, "--out=no-programs", KUBECONFIG=kubeconfig, **no_programs)
+
+    results = reports.load([home.work / "no-programs" / "record.jsonl"]).results
+    rehearsals = [result for result in results if result.check.startswith(("AVL-WIF", "AVL-CHG"))]
+    evaluated = {result.check: result.verdict for result in rehearsals if result.verdict is not Verdict.NOT_EVALUATED}
+    assert len(rehearsals) > len(evaluated)
+    assert evaluated == dict.fromkeys(["AVL-WIF-001", "AVL-WIF-002", "AVL-WIF-003"], Verdict.INCONCLUSIVE)
 
 
 def test_the_script_resolves_the_rehearsed_problems_on_the_cluster(home, rehearsed):

@@ -74,7 +74,9 @@ class Finder:
                 programs |= installed
             else:
                 jobs[family.name] = partial(self._install, family)
-        for answer in wait.at_once(jobs, _LONGEST_WAIT).values():
+        answers = wait.at_once(jobs, _LONGEST_WAIT)
+        for name in sorted(answers):  # not in the order of their ends, so that each run reports the same error
+            answer = answers[name]
             if isinstance(answer, Exception):
                 raise answer
             programs |= answer
