@@ -361,10 +361,7 @@ def test_an_undo_by_request_is_journalled(cluster: Cluster, tmp_path: Path) -> N
 def test_a_leader_is_reported_for_each_program(cluster: Cluster) -> None:
     """The leaders of etcd, scheduler and controller manager are found by what they say themselves."""
     engine = MembersEngine(cluster)
-    programs = ["etcd"]
-    if "members:identity" in cluster.provider.capabilities(cluster.state):
-        programs.append("kube-scheduler")
-    for program in programs:  # nobody leads while one is elected
+    for program in ("etcd", *LEADERS):  # nobody leads while one is elected
         eventually(partial(engine.leader, program), what=f"a leader of {program}", accept={0, 1, 2}.__contains__)
 
 
@@ -380,8 +377,6 @@ def two_members(bench: control_plane_loss.LossMeasurement, way: str) -> None:
 
 def leaders(bench: control_plane_loss.LossMeasurement, way: str) -> None:
     """Both at once; but an API server is cut off with its leader, and so one after the other."""
-    if "members:identity" not in bench.cluster.capabilities.known:
-        pytest.skip("this system gives programs no host names of their own")
     for names in [[name] for name in LEADERS] if way == "cut" else [LEADERS]:
         found = leader_election.candidates(bench.cluster, bench.judge, bench.goals["takeover"], names)
         assert [one.name for one in found] == list(names)

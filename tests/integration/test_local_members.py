@@ -103,8 +103,6 @@ def test_leadership_moves(healed: Made) -> None:
     def leader() -> int | None:
         return faults.member_of(client.get(f"{LEASES}/kube-controller-manager")["spec"]["holderIdentity"])
 
-    before = leader()
-    if before is None:
-        pytest.skip("this system gives programs no host names of their own")
+    before = eventually(leader, what="a member leads", timeout=60, accept=lambda member: member is not None)
     faults.kill("kube-controller-manager", before)
     eventually(lambda: leader() not in {None, before}, what="another member leads", timeout=60, interval=0.2)
