@@ -62,5 +62,5 @@ def judge_identities(
     writers = [server for server in sharing if server.address in peers]
     representative = writers[0] if writers else sharing[0]
 
-    others = [server for server in servers if server not in sharing]
-    yield from control_plane.judge_identities([representative, *others], leases, now)
+    separate = [server for server in servers if server not in sharing]
+    yield from control_plane.judge_identities([representative, *separate], leases, now)

@@ -13,6 +13,7 @@ from pytest_k8sha.whatif.change.effects import report
 
 if TYPE_CHECKING:
     from contextlib import ExitStack
+    from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.safety.journal import Journal
@@ -23,17 +24,18 @@ if TYPE_CHECKING:
 _check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")
 
 
-def require_change(whatif: WhatIf) -> None:
-    """Raises `NotEvaluated` if there is no change to rehearse."""
+def require_change(whatif: WhatIf) -> Path:
+    """Returns the change to rehearse. Raises `NotEvaluated` if there is none."""
     if not whatif.change:
         raise NotEvaluated("no change was specified", remedy="run `k8sha whatif --change DIR`")
+    return whatif.change
 
 
 def rehearse(cluster: Cluster, whatif: WhatIf, stack: ExitStack | None = None) -> Rehearsal:
     from pytest_k8sha.whatif.change import rehearsal
 
-    require_change(whatif)
-    return rehearsal.rehearse(cluster, whatif.change, whatif.base, _journal(cluster), stack)
+    change = require_change(whatif)
+    return rehearsal.rehearse(cluster, change, whatif.base, _journal(cluster), stack)
 
 
 def _journal(cluster: Cluster) -> Journal:
