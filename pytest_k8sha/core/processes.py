@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import os
 import signal
 import subprocess  # noqa: TID251 - this is the one place
@@ -14,11 +13,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import clock, commands, fork, signals
+from pytest_k8sha.core import clock, commands, fork, preexec, signals
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 
-_PR_SET_PDEATHSIG = 1
-_CLONE_NEWUTS, _CLONE_NEWUSER = 0x04000000, 0x10000000
 _WATCH_EVERY = 1.0
 _LINUX = sys.platform.startswith("linux")
 
@@ -230,33 +227,6 @@ class Program:
         return self.wait(5.0)
 
 
-def _preexec_function(*, die_with_parent: bool, hostname: str | None) -> Callable[[], None] | None:
-    """The function that the child process runs between fork and exec. ``die_with_parent`` is only for the leader of a
-    session: once any other program is dead, the `Watchdog` cannot find its children.
-
-    The function raises an error if the child did not get ``hostname``."""
-    if not _LINUX or not (die_with_parent or hostname):
-        return None
-    libc = ctypes.CDLL(None, use_errno=True)  # loaded before the fork: nothing may be imported after it
-    name = hostname.encode() if hostname else b""
-
-    def preexec() -> None:
-        if name:
-            # Root can create a UTS namespace. Other users also need a user namespace, which containers refuse.
-            if libc.unshare(_CLONE_NEWUTS) != 0 and libc.unshare(_CLONE_NEWUSER | _CLONE_NEWUTS) != 0:
-                raise OSError("the system refuses a UTS namespace")
-
-            # Ubuntu 24.04 allows the namespaces, but refuses this call in them.
-            libc.sethostname(name, len(name))
-            if os.uname().nodename != hostname:
-                raise OSError("the system refuses the host name")
-
-        if die_with_parent:  # last, since a change of credentials resets it
-            libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
-
-    return preexec
-
-
 def start(
     argv: Sequence[str | Path],
     *,
@@ -290,7 +260,7 @@ def start(
                 env=dict(env) if env is not None else None,
                 cwd=cwd,
                 start_new_session=detached,
-                preexec_fn=_preexec_function(die_with_parent=die_with_parent and detached, hostname=name),
+                preexec_fn=preexec.function(die_with_parent=die_with_parent and detached, hostname=name),
                 pass_fds=tuple(pass_fds),
             )
 
@@ -352,7 +322,7 @@ def run(
             env=dict(env) if env is not None else None,
             cwd=cwd,
             start_new_session=whole,
-            preexec_fn=_preexec_function(die_with_parent=die_with_parent and whole, hostname=None),
+            preexec_fn=preexec.function(die_with_parent=die_with_parent and whole, hostname=None),
             **pipes,
         )
     except OSError as error:

@@ -167,7 +167,7 @@ def _await_running_leaders(cluster: Cluster, allowed: float) -> dict[str, dict[s
         for name, lease in leases.items():
             running = faults.running(name)
             if lease is None or not running:
-                continue  # nobody is going to take this Lease
+                continue  # no instance is going to take this Lease
 
             # If the members share one host name, the member of a dead holder is unknown.
             holder = _holder(lease)

@@ -66,7 +66,7 @@ def running(code):
 )
 def test_descendants_die_and_a_daemon_stays(call, linux):
     """Also a child in a process group of its own, as `timeout` creates it."""
-    patch = "" if linux else "_process._preexec_function = lambda **_: None\n"
+    patch = "" if linux else "_process.preexec.function = lambda **_: None\n"
     with running(f"{patch}argv = [sys.executable, '-c', {FAMILY!r}]\n_process.{call}") as parent:
         children = [ProcessId.of(child.pid) for child in psutil.Process(parent.pid).children()]
         daemon, *family = map(ProcessId.of, json.loads(Path("ready").read_text()))

@@ -30,7 +30,7 @@ def judged(servers: list[Endpoint], *leases: dict[str, Any]) -> Judge:
 
 
 @pytest.mark.parametrize("last_writer", ["", "10.0.0.1", "10.0.0.3"])
-def test_one_fresh_lease_passes_whoever_renewed_it_last(last_writer: str) -> None:
+def test_one_fresh_lease_passes_with_any_last_writer(last_writer: str) -> None:
     """Since Kubernetes 1.36, the Lease names the address of its last writer."""
     judge = judged(MEMBERS, lease("shared", 3, last_writer))
 
