@@ -12,6 +12,9 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Fix
 
+NOT_APPLICABLE = "not-applicable"
+"""The code of a subject that was read, and is exempt from the rule."""
+
 
 @dataclass(frozen=True)
 class Location:
@@ -108,8 +111,14 @@ class Finding:
 
     @staticmethod
     def skipped(subject: Any, seen: str, **details: Unpack[Details]) -> Finding:
-        """The rule does not apply to the subject. ``seen`` gives the reason."""
+        """The subject was not evaluated. ``seen`` gives the reason. Its earlier findings stay open."""
         return _create(Verdict.NOT_EVALUATED, subject, seen, details)
+
+    @staticmethod
+    def not_applicable(subject: Any, reason: str, **details: Unpack[Details]) -> Finding:
+        """The subject was read, and the rule does not apply to it. Like `skipped`, but closes its earlier findings."""
+        details["code"] = NOT_APPLICABLE
+        return _create(Verdict.NOT_EVALUATED, subject, reason, details)
 
     @staticmethod
     def that(condition: bool, subject: Any, seen: str, **details: Unpack[Details]) -> Finding:  # noqa: FBT001

@@ -28,6 +28,10 @@ METADATA_SERVICE = "169.254.169.254"
 
 ALL_NAMESPACES = "a rule admits all namespaces"
 """An entry of `Finding.targets`. Such a rule shows in the cause code only if no other rule admits the same source."""
+OTHER_TENANTS = "other tenants"
+"""Stands for the sources in the name of a finding about pods that are open to all namespaces."""
+EXCEPT_TENANT = "except from tenant "
+"""Starts an entry of `Finding.targets` that names a tenant which is not among those sources."""
 
 NOWHERE = "none"
 """A placeholder for the metadata address: no connection is attempted."""

@@ -177,6 +177,8 @@ class Verdicts:
         )
         if case.judged and verdict is Verdict.INCONCLUSIVE and error is None and not case.broken:
             data["unfinished"] = ""
+        if case.judged and verdict is Verdict.NOT_EVALUATED and _did_not_run(call, error):
+            data["unfinished"] = reason
         if verdict is Verdict.NOT_EVALUATED and (
             isinstance(error, SystemAbsent) or (call.when == "setup" and self._is_system_absent(case))
         ):
@@ -351,6 +353,16 @@ def _is_selected_by_id(item: pytest.Item) -> bool:
 def _is_explicit_skip(error: BaseException) -> bool:
     """Returns whether the test's author skipped it with pytest's own skip."""
     return isinstance(error, pytest.skip.Exception) and not isinstance(error.__cause__, NotEvaluated)
+
+
+def _did_not_run(call: pytest.CallInfo[None], error: BaseException | None) -> bool:
+    """Returns whether a check was skipped or lacks something that the user can supply, such as an option or a plan.
+
+    Unlike a check that found nothing to evaluate, it then says nothing about the findings of earlier runs.
+    """
+    if call.excinfo and _is_explicit_skip(call.excinfo.value):
+        return True
+    return isinstance(error, NotEvaluated) and not isinstance(error, SystemAbsent) and bool(error.remedy)
 
 
 def _translate(error: BaseException | None) -> BaseException | None:

@@ -13,6 +13,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.coverage import Coverage
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, index, match, offenders
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank, together
+from pytest_k8sha.reports.problems import problems, symptoms
 from pytest_k8sha.reports.teams import comparable
 from pytest_k8sha.reports.timeline import Timeline, called, measured
 
@@ -132,6 +133,8 @@ def _findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> 
     new = index(offenders(now, foreign))
     upgraded = {run.tool_version for run in now.runs} != {run.tool_version for run in before.runs}
     since, absent = continued(new, old, upgraded=upgraded)
+    if new.keys() - since.keys():
+        since = symptoms.first_seen(problems(now), old.values()) | since
     results, earlier_results = by_key(now), by_key(before)
     for id_, offender in new.items():
         if offender.accepted:
@@ -153,7 +156,7 @@ def continued(
     ``new`` lacks. ``upgraded`` means that another version of this package stored the old findings."""
     matches = match(new.values(), old.values())
     matched = {offender.id for earlier in matches.values() for offender in earlier}
-    absent = {id_: offender for id_, offender in old.items() if id_ not in matched}
+    absent = {id_: offender for id_, offender in old.items() if id_ not in matched and id_ not in new}
     since = {id_: earlier[0].since for id_, earlier in matches.items()}
     if upgraded:
         uncoded = {id_: offender for id_, offender in new.items() if not offender.code and id_ not in matches}

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
-from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports import connections, legacy_findings
 from pytest_k8sha.reports.findings import Offender, stable
 
 if TYPE_CHECKING:
@@ -38,13 +39,18 @@ class Coverage:
             for result in results
         )
         """The check finished with a verdict, and the record has all of its findings."""
-        self.unjudged = {
-            stable(finding.name or finding.subject)
-            for result in results
-            for finding in result.findings
-            if finding.verdict not in judged
-        }
-        """The subjects that were skipped or inconclusive."""
+        self.unjudged: set[str] = set()
+        """The subjects that were skipped or inconclusive, except those in `exempt`."""
+        self.exempt: dict[str, str] = {}
+        """The subjects that the check read and does not apply to, each with the reason."""
+        for result in results:
+            for finding in result.findings:
+                if finding.verdict is Verdict.NOT_EVALUATED and finding.code == NOT_APPLICABLE:
+                    self.exempt[stable(finding.subject)] = finding.seen
+                elif finding.verdict not in judged:
+                    self.unjudged.add(stable(finding.name or finding.subject))
+                    # The sources of connections are grouped differently whenever one of them gets another verdict.
+                    self.unjudged.update(connections.pairs(stable(finding.subject)))
         scopes = [result.namespaces if result.suite == "availability" else () for result in results]
         self.namespaces = sorted({name for scope in scopes for name in scope}) if all(scopes) else []
         """The namespaces that ``--namespace`` limited the check to; empty without a limit."""
@@ -72,10 +78,11 @@ class Coverage:
         """Whether the subject of an earlier finding was skipped, inconclusive or outside the namespaces of the run."""
         if self._unproved and not offender.on_copy:
             return True
-        names = {stable(offender.subject), *legacy_findings.names(stable(offender.name))}
-        if ref := offender.namespaced_object:
-            names.add(str(ref))
-        return not self.includes(offender) or not names.isdisjoint(self.unjudged)
+        return not self.includes(offender) or not _names(offender).isdisjoint(self.unjudged)
+
+    def is_exempt(self, offender: Offender) -> bool:
+        """Whether the check read the subject of an earlier finding, and no longer applies to it."""
+        return not _names(offender).isdisjoint(self.exempt) and not self.left_out(offender)
 
     def _selects(self, offender: Offender) -> bool:
         """Whether the filter of a result would have kept the finding."""
@@ -87,7 +94,19 @@ class Coverage:
 
     def judged(self, offender: Offender) -> bool:
         """Whether the subject of an earlier finding was checked again."""
-        return self.complete and not self.left_out(offender)
+        return (self.complete and not self.left_out(offender)) or self.is_exempt(offender)
+
+
+def _names(offender: Offender) -> set[str]:
+    """Returns the subjects under which a later run can list what a finding is about."""
+    subject = stable(offender.subject)
+    if pairs := connections.pairs(subject):
+        return set(pairs)
+
+    names = {subject, *legacy_findings.names(stable(offender.name))}
+    if ref := offender.namespaced_object:
+        names.add(str(ref))
+    return names
 
 
 class Workloads:

@@ -5,14 +5,15 @@ covers a finding that says more than the cause does, such as a permission, only 
 
 An exception with ``check`` covers one check on one cluster for one cause: its cause code or, where it has none, its
 text. Only its subject is a pattern. One with the code ``inconclusive`` covers only a subject without a verdict. It also
-covers what remains when its cause narrows. No exception covers a failure that names no subject.
+covers what remains when its cause narrows, and the findings of other checks that only repeat it. No exception covers a
+failure that names no subject.
 """
 
 from __future__ import annotations
 
 import operator
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
@@ -31,7 +32,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.plan_file import Date, Part
 from pytest_k8sha.core.yaml_io import models
-from pytest_k8sha.reports import exposure, legacy_findings, narrowing
+from pytest_k8sha.reports import connections, exposure, legacy_findings, narrowing
 from pytest_k8sha.reports.coverage import Coverage
 from pytest_k8sha.reports.findings import (
     INCONCLUSIVE,
@@ -42,7 +43,7 @@ from pytest_k8sha.reports.findings import (
     of_result,
     stable,
 )
-from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.problems import Problem, problems, symptoms
 from pytest_k8sha.reports.problems.cause_table import cause_table
 from pytest_k8sha.reports.teams import may_hide
 
@@ -50,11 +51,9 @@ if TYPE_CHECKING:
     from datetime import date
 
     from pytest_k8sha.reports.history.tracker import Case
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.model import ReportModel, Result
 
 _STAR = re.compile(r"(\\\*|\*)")
-_ALL_PORTS = "ingress-not-isolated"
-"""The cause code of pods without a NetworkPolicy. No further port can open to them."""
 _PROBLEM_KEYS = {"problem", "namespace", "object", "findings"}
 _REQUIRED = [["check", "cluster", "subject", "owner"], ["problem", "namespace"], ["problem", "object"]]
 _T = TypeVar("_T")
@@ -141,16 +140,26 @@ class Rule(FindingPattern):
         if not offender.subject or (self.check, self.cluster) != (offender.check, offender.cluster):
             return False
         subject = stable(self.subject, foreign=foreign)
+        if self.code and connections.is_from_other_tenants(offender.name):
+            return self._fits_connections(subject, offender)
         if self.code and offender.code:
             return _pattern(subject).fullmatch(offender.name) is not None
         patterns = _legacy_patterns(subject) if offender.code else [_pattern(subject)]
         return any(pattern.fullmatch(name) for pattern in patterns for name in _names(offender, foreign=foreign))
+
+    def _fits_connections(self, subject: str, offender: Offender) -> bool:
+        """Whether the subject is that of a finding whose name omits the sources. Earlier releases listed them."""
+        if self.code.startswith((*connections.OPEN_TO_ALL, INCONCLUSIVE)):
+            subject = connections.without_sources(subject)
+        return any(_pattern(subject).fullmatch(name) for name in (offender.name, offender.subject_with_sources))
 
     def covers(self, offender: Offender, *, foreign: bool) -> bool:
         """Whether the exception matches a finding, ignoring its expiry date."""
         if (self.code == INCONCLUSIVE) != (offender.code == INCONCLUSIVE):
             return False
         if not self.fits(offender, foreign=foreign):
+            return False
+        if self.targets and connections.has_opened(offender.subject_with_sources, self.targets):
             return False
         if self.code and offender.code:
             return stable(self.code, foreign=foreign) == offender.code
@@ -167,8 +176,12 @@ class Rule(FindingPattern):
         """Returns what the exception accepts, for comparison with a finding that it does not cover exactly."""
         name = stable(self.subject, foreign=foreign).replace(r"\*", "*")
         if self.code and self.fits(offender, foreign=foreign):
-            name = offender.name
-        claims = narrowing.claims(name, stable(self.code, foreign=foreign), self.cause, self.targets)
+            name = offender.subject_with_sources
+
+        # An entry of `findings` has no cause, which would name the binding, but the object of its problem is that.
+        binding_kind = "ClusterRoleBinding" if self.object.startswith("ClusterRoleBinding ") else ""
+        code = stable(self.code, foreign=foreign)
+        claims = narrowing.claims(name, code, self.cause, self.targets, binding_kind)
         return [claim for claim in claims if narrowing.holder(claim) == narrowing.holder(offender.claim)]
 
     def same_finding(self, other: Rule) -> bool:
@@ -232,7 +245,7 @@ def rule_for(offender: Offender, model: ReportModel, *, until: date, reason: str
 
 def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
     """Returns one exception, with these further keys, for problems with the same cause and cluster."""
-    further = {o.id: o for problem in chosen for o in problem.findings if not _is_implied(o, problem.cause)}
+    further = {o.id: o for problem in chosen for o in problem.findings if not symptoms.is_implied(o, problem.cause)}
     findings = [_pattern_of(o, "" if o.code else o.cause) for o in further.values()]
     return Rule(problem=chosen[0].cause, cluster=chosen[0].cluster, findings=findings, **keys)
 
@@ -240,19 +253,6 @@ def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
 def _pattern_of(o: Offender, cause: str) -> FindingPattern:
     subject = o.name.replace("*", r"\*")
     return FindingPattern(check=o.check, subject=subject, code=o.code, cause=cause, targets=list(o.targets))
-
-
-def _is_implied(offender: Offender, name: str) -> bool:
-    """Whether accepting the cause of a problem accepts this finding of it. It does not for permissions and ports, for a
-    symptom that is more urgent or does not always follow from the cause, and for a check without known causes."""
-    table = cause_table()
-    cause, row = table.causes.get(name), table.find(offender)
-    if cause is None or row is None or not offender.subject or cause.object == "binding":
-        return False
-    lists_access = offender.targets or narrowing.holder(offender.claim) != offender.name
-    if (lists_access and not offender.code.startswith(_ALL_PORTS)) or row[0].consequence < cause.consequence:
-        return False
-    return row[0].name not in {*cause.title_with, *cause.only_if, *cause.only_if_marked}
 
 
 def apply(model: ReportModel, rules: list[Rule], path: str = "", today: date | None = None) -> Exceptions:
@@ -263,31 +263,65 @@ def apply(model: ReportModel, rules: list[Rule], path: str = "", today: date | N
     applicable = [rule for rule in rules if not rule.uid or uids.get(rule.cluster) == (rule.uid,)]
     every = problems(replace(model)) if rules else []  # a copy, so that the model caches no totals yet
     problem_of = {offender.id: problem for problem in every for offender in problem.findings}
-    used: set[int] = set()
-    for result in model.results:
+
+    # First find the exceptions of each finding, because those of one check also cover the symptoms that others report.
+    subjects = [_subjects(result, foreign=result.cluster in foreign) if rules else {} for result in model.results]
+    own_matches: list[dict[int, list[Rule]]] = []
+    by_finding: dict[str, list[Rule]] = {}
+    for result, of_check in zip(model.results, subjects, strict=True):
         candidates = [r for r in applicable if r.problem or (r.check, r.cluster) == (result.name, result.cluster)]
-        if not candidates:
-            continue
         is_foreign = result.cluster in foreign
-        failed = (index for index, finding in enumerate(result.findings) if finding.verdict is Verdict.FAILED)
-        subjects = dict(zip(failed, of_result(result, foreign=is_foreign), strict=False))
-        subjects |= inconclusive_subjects(result, foreign=is_foreign)
-        findings = list(result.findings)
-        for index, offender in subjects.items():
+        own_matches.append({})
+        for index, offender in of_check.items():
             problem = problem_of.get(offender.id)
-            matches = covering(candidates, offender, problem, subjects.values(), today, foreign=is_foreign)
+            matches = covering(candidates, offender, problem, of_check.values(), today, foreign=is_foreign)
+            own_matches[-1][index] = by_finding[offender.id] = matches
+
+    used: set[int] = set()
+    for result, of_check, matches_by_index in zip(model.results, subjects, own_matches, strict=True):
+        findings = list(result.findings)
+        for index, offender in of_check.items():
+            matches = matches_by_index[index]
+            if not matches and (problem := problem_of.get(offender.id)):
+                matches = covering_its_cause(offender, problem.cause, problem.findings, by_finding)
             used.update(map(id, matches))
+
             valid = bool(matches) and matches[0].until >= today
             if matches:
                 (outcome.accepted if valid else outcome.expired).append((offender, matches[0]))
-            findings[index] = replace(findings[index], accepted=str(matches[0]) if valid else "")
+            if valid or offender.accepted:
+                findings[index] = replace(findings[index], accepted=str(matches[0]) if valid else "")
         result.findings = tuple(findings)
+
     accepted = {offender.id for offender, _ in outcome.accepted}
     outcome.problems = sum(not p.omitted and all(o.id in accepted for o in p.findings) for p in every)
     for rule in (rule for rule in rules if id(rule) not in used):
         why = _why_no_problem(rule, model, every) if rule.problem else _why_unused(rule, model, applicable)
         outcome.unused += [(rule, why)] if why else []
     return outcome
+
+
+def _subjects(result: Result, *, foreign: bool) -> dict[int, Offender]:
+    """Returns the failed and inconclusive subjects of a result, by their position among its findings."""
+    failed = (index for index, finding in enumerate(result.findings) if finding.verdict is Verdict.FAILED)
+    subjects = dict(zip(failed, of_result(result, foreign=foreign), strict=False))
+    return subjects | inconclusive_subjects(result, foreign=foreign)
+
+
+def covering_its_cause(
+    offender: Offender, cause: str, findings: Iterable[Offender], matches: Mapping[str, list[Rule]]
+) -> list[Rule]:
+    """Returns the exceptions of the findings that ``offender`` only repeats, the one that ends last first.
+
+    ``cause`` and ``findings`` are those of its problem, and ``matches`` has the exceptions of each finding by id.
+    Earlier releases accepted a problem finding by finding, and a later one can report it in a further check.
+    """
+    covered = [finding for finding in findings if matches.get(finding.id)]
+    if not covered:
+        return []
+
+    rules = [matches[original.id][0] for original in symptoms.repeated(offender, cause, covered)]
+    return sorted(rules, key=lambda rule: rule.until, reverse=True)
 
 
 def covering(
@@ -303,7 +337,7 @@ def covering(
     findings of the same check, cluster and run."""
     parts = [(part, rule) for rule in rules for part in rule.for_findings(offender)]
     matches = [rule for part, rule in parts if part.covers(offender, foreign=foreign)]
-    if problem and _is_implied(offender, problem.cause):
+    if problem and symptoms.is_implied(offender, problem.cause):
         matches += [rule for rule in rules if rule.names(problem, offender)]
     matches.sort(key=lambda rule: rule.until, reverse=True)
     if offender.code in {"", INCONCLUSIVE} or (matches and matches[0].until >= today):
@@ -361,6 +395,10 @@ def _why_unused(rule: Rule, model: ReportModel, applicable: list[Rule]) -> str:
         return f"its subject was not checked: the run was limited to --namespace {','.join(coverage.namespaces)}"
     if any(pattern.fullmatch(name) for pattern in patterns for name in coverage.unjudged):
         return "its subject was not checked: the check skipped it, or was inconclusive for it"
+    for name, reason in coverage.exempt.items():
+        # The subject of the exception can be a container of the workload that is exempt.
+        if rule.subject.startswith(f"{name} ") or any(pattern.fullmatch(name) for pattern in patterns):
+            return f"the check does not apply to its subject ({reason}): remove the exception"
     if not coverage.complete:
         return "its subject may not have been checked: the record does not have all subjects of its check"
     return "the check has no such finding: remove the exception"

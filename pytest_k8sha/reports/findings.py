@@ -14,7 +14,7 @@ from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.reports import copies, legacy_findings, narrowing
+from pytest_k8sha.reports import connections, copies, legacy_findings, narrowing
 from pytest_k8sha.reports.merge import recorded_result
 from pytest_k8sha.reports.model import Finding, ReportModel, Result
 from pytest_k8sha.reports.owners import namespace_of
@@ -93,9 +93,15 @@ class Offender:
         return legacy_findings.namespaced_object(self.object, self.name)
 
     @property
+    def subject_with_sources(self) -> str:
+        """Its name, or its subject if the name omits the source tenants of connections."""
+        return stable(self.subject, foreign=True) if connections.is_from_other_tenants(self.name) else self.name
+
+    @property
     def claim(self) -> narrowing.Claim:
         binding = self.find(*BINDINGS)
-        return narrowing.Claim(self.name, self.code, self.cause, self.targets, binding.kind if binding else "")
+        name = self.subject_with_sources
+        return narrowing.Claim(name, self.code, self.cause, self.targets, binding.kind if binding else "")
 
     def object_fields(self) -> dict[str, Any]:
         """Returns its object, related objects and location as JSON data."""
@@ -228,7 +234,7 @@ def match(current: Iterable[Offender], earlier: Iterable[Offender]) -> dict[str,
     matches: dict[str, list[Offender]] = {}
     unmatched: dict[str, list[Offender]] = {}
     for new in current:
-        if new.id in by_id:
+        if new.id in by_id and not connections.has_opened(new.subject_with_sources, by_id[new.id].targets):
             matches[new.id] = [by_id[new.id]]
         elif new.code:
             names = _names(new)

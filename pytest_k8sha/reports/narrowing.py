@@ -15,20 +15,21 @@ from itertools import product
 from typing import NamedTuple
 
 from pytest_k8sha.core.model import ALL_NAMESPACES
-from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports import connections, legacy_findings
 
 _SEVERAL = "in several namespaces"
 _SCOPED = re.compile(rf"(.+) ({_SEVERAL}|in \S+|cluster-wide)")
 _RESOURCE = re.compile(r"([^./ ]*)\.?([^/ ]*)(\S*) ?(.*)")
 _PUBLIC = re.compile(r"(public-binding:\S+):([^\s:]+ .*)")
-_CONNECTION = re.compile(r"tenants? (.+) → (tenant \S+)")
+_COUNTED = re.compile(r"(too-few-[a-z-]+):(\d+)")
 _PORTS = re.compile(r"(TCP|UDP|SCTP)(?: (\d[\d, -]*))?")
-_INGRESS = ("ingress-not-isolated", "ingress-from-all-namespaces", "ingress-from-tenant")
+_INGRESS = (*connections.OPEN_TO_ALL, "ingress-from-tenant")
 """Each includes the later ones."""
 
 
 class Claim(NamedTuple):
-    """What a finding reports, or an exception accepts. The fields are those of `reports.findings.Offender`."""
+    """What a finding reports, or an exception accepts. The fields are those of `reports.findings.Offender`, except that
+    the ``name`` of a finding about connections lists its sources."""
 
     name: str
     code: str
@@ -96,7 +97,7 @@ def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -
         return [old for old in earlier if old.code not in codes and _has_values(old.code, claim.code)]
     used: list[Claim] = []
     for scope in access.scopes:
-        in_scope = [old for old in earlier if scope in _scopes(old, current)]
+        in_scope = [old for old in earlier if _applies_in(old, scope, current)]
         covered = _by_permissions(claim, in_scope, current) if access.permissions else _by_connections(claim, in_scope)
         if not covered:
             return []
@@ -106,6 +107,9 @@ def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -
 
 def _has_values(earlier: str, code: str) -> bool:
     """Whether ``earlier`` lists each value of ``code``. A code is ``cause:a,b``, or several codes joined by commas."""
+    count_before, count_now = _COUNTED.fullmatch(earlier), _COUNTED.fullmatch(code)
+    if count_before and count_now:  # more of what there was too little of is an improvement
+        return count_before[1] == count_now[1] and int(count_before[2]) <= int(count_now[2])
 
     def values(text: str) -> list[set[str]]:
         first, *rest = text.split(",")
@@ -120,8 +124,8 @@ def _has_values(earlier: str, code: str) -> bool:
 def _access(name: str, code: str) -> _Access:
     """Reads the name and code that an access check gives a finding. Other findings have no scopes."""
     kind, _, values = code.partition(":")
-    if kind in _INGRESS and (connection := _CONNECTION.fullmatch(name)):
-        return _Access(f"→ {connection[2]}", connection[1].split(", "))
+    if kind in _INGRESS and (target := connections.target(name)):
+        return _Access(f"→ {target}", connections.sources(name))
     if kind == "public-binding":
         public = _PUBLIC.fullmatch(code)
         subject, listed = public.groups() if public else _first_rule(code)
@@ -157,6 +161,23 @@ def _parse(listed: str) -> Iterator[_Permission]:
                 yield _Permission(verb, "", "", resource)
             else:
                 yield _Permission(verb, parts[1] + parts[3], parts[2], parts[4] or "*")
+
+
+def _applies_in(old: Claim, scope: str, current: Sequence[Claim]) -> bool:
+    """Whether an earlier claim includes a source tenant or a namespace, which may not have existed then."""
+    if old.code.startswith(connections.OPEN_TO_ALL):
+        return scope not in connections.excepted(old.targets)
+
+    scopes = _scopes(old, current)
+    if scope in scopes:
+        return True
+
+    # Several namespaces have the same bindings only through a ClusterRoleBinding. When the other tenants are deleted,
+    # the finding names the namespace that remains.
+    is_one_of_several = scope.startswith("in ") and _SEVERAL in _access(old.name, old.code).scopes
+    if not is_one_of_several:
+        return False
+    return all(_SEVERAL not in _access(other.name, other.code).scopes for other in current)
 
 
 def _scopes(old: Claim, current: Sequence[Claim]) -> Collection[str]:

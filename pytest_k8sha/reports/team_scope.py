@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, DependencyMap, parts_of
-from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef, Verdict
+from pytest_k8sha.core.model import EXCEPT_TENANT, PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.reports import exposure, legacy_findings
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.legacy_findings import NAME
@@ -162,6 +162,8 @@ class Scope:
             finding = replace(finding, fix=None)  # it shows other tenants' calls, and would cut them off without
         if finding.related:
             finding = replace(finding, related=tuple(ref for ref in finding.related if self._may_show(ref, finding)))
+        if finding.targets:  # tenants that have no access are not this team's concern
+            finding = replace(finding, targets=tuple(t for t in finding.targets if not t.startswith(EXCEPT_TENANT)))
         if finding.verdict is not Verdict.FAILED:
             subject = self.mask(finding.subject)
             if suite == "tenancy":

@@ -317,3 +317,27 @@ def test_pytest_html_shows_a_file_that_cannot_be_imported(inner: Inner) -> None:
     result = inner.run("--html=page.html", "--k8sha-cluster=east=local")
     assert result.ret == 2
     result.stdout.fnmatch_lines(["*ModuleNotFoundError: No module named 'nothing_of_that_name'"])
+
+
+NOT_RUN = """
+@check("TST-RUN-001", "needs an option", severity="low", impact="observe")
+def test_without_option(judge):
+    raise NotEvaluated("no plan is specified", remedy="pass a plan")
+
+@check("TST-RUN-002", "is skipped", severity="low", impact="observe")
+def test_skipped(judge):
+    pytest.skip("not today")
+
+@check("TST-RUN-003", "has no objects", severity="low", impact="observe")
+def test_nothing_to_check(judge):
+    raise NotEvaluated("there is no Ingress")
+"""
+
+
+def test_the_record_says_whether_a_check_that_is_not_evaluated_could_run(inner: Inner) -> None:
+    """A nightly run closes earlier findings only if the check ran, and their objects are gone."""
+    inner.write(NOT_RUN)
+    inner.run()
+
+    unfinished = {check for check, result in inner.results().items() if result.get("unfinished")}
+    assert unfinished == {"TST-RUN-001", "TST-RUN-002"}

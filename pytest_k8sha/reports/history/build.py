@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.reports import copies, exposure
-from pytest_k8sha.reports.exceptions import Rule, covering
+from pytest_k8sha.reports.exceptions import Rule, covering, covering_its_cause
 from pytest_k8sha.reports.fault_table.table import Collector
 from pytest_k8sha.reports.history.model import DAY, Expiry, History, Point
 from pytest_k8sha.reports.history.reevaluation import COPY_OF
@@ -157,10 +157,15 @@ def _apply(history: History, path: Path, rules: list[Rule]) -> None:
     superseded: set[int] = set()
     for case in history.open:
         ends, uid = [], case.uid.removeprefix(COPY_OF)
-        for finding in (finding.offender for finding in case.findings.values()):
+        findings = [finding.offender for finding in case.findings.values()]
+        by_finding = {}
+        for finding in findings:
             candidates = [r for key in (finding.check, "") for r in by_check.get(key, ()) if r.uid in {"", uid}]
             of_check = peers[finding.check, finding.cluster]
-            if matches := covering(candidates, finding, case, of_check, history.today, foreign=case.foreign):
+            by_finding[finding.id] = covering(candidates, finding, case, of_check, history.today, foreign=case.foreign)
+
+        for finding in findings:
+            if matches := by_finding[finding.id] or covering_its_cause(finding, case.cause, findings, by_finding):
                 superseded.update(map(id, matches))
                 covered.setdefault(id(matches[0]), {})[case] = None
                 ends.append(matches[0].until)

@@ -79,6 +79,8 @@ class Reevaluation:
         current = self.identities.get(finding.cluster, "")
         if current and current != uid:
             return "the cluster was replaced"
+        if current == uid and self._is_exempt(finding):
+            return ""
         if key not in self._obstacles:
             self._obstacles[key] = self.obstacle(key)
         if obstacle := self._obstacles[key]:
@@ -88,6 +90,13 @@ class Reevaluation:
         if finding.subject and key in self._without_subject:
             return f"{finding.check} failed without naming a subject"
         return self._subject_doubt(finding, selected=selected)
+
+    def _is_exempt(self, finding: Offender) -> bool:
+        """Whether a finished run says that the check does not apply to the subject, whatever its verdict is."""
+        key = finding.check, finding.cluster
+        if any(result.run in self._unfinished for result in self.results.get(key, [])):
+            return False
+        return self.coverage(key).is_exempt(finding)
 
     def _subject_doubt(self, finding: Offender, *, selected: bool) -> str:
         key = finding.check, finding.cluster

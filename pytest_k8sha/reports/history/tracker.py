@@ -17,7 +17,7 @@ from pytest_k8sha.reports.findings import Offender, foreign_clusters, index
 from pytest_k8sha.reports.findings import match as match_findings
 from pytest_k8sha.reports.history.reevaluation import Reevaluation
 from pytest_k8sha.reports.model import SEVERITIES, ReportModel, severity_rank
-from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.problems import Problem, problems, symptoms
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.coverage import Coverage
@@ -224,6 +224,10 @@ class Tracker:
             case.state, case.reason = "worse", f"its severity was {case.first_severity or 'unrated'}"
         else:
             gained = [offender for offender in problem.findings if (case.uid, offender.id) not in earlier]
+            earlier_findings = [finding.offender for finding in before.values()]
+            gained = [
+                offender for offender in gained if not symptoms.repeated(offender, problem.cause, earlier_findings)
+            ]
             case.worse = _growth(gained, before) if case.findings.keys() != before.keys() else case.worse
             case.state, case.reason = ("worse", case.worse) if case.worse else ("open", "")
 

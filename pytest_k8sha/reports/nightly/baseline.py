@@ -17,10 +17,11 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.compare import by_key, continued, coverage_of
 from pytest_k8sha.reports.findings import Offender, index, match, offenders
-from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.problems import problems, symptoms
 from pytest_k8sha.reports.threshold import is_open, unproved
 
 if TYPE_CHECKING:
+    from pytest_k8sha.reports.coverage import Coverage
     from pytest_k8sha.reports.model import ReportModel, Result
     from pytest_k8sha.reports.nightly.store import Store
 
@@ -131,6 +132,8 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
     for id_, merged in match(current.values(), [*before.findings, *before.accepted]).items() if before.accepted else ():
         if id_ not in since and (unaccepted := [offender for offender in merged if not offender.accepted]):
             since[id_], absent = unaccepted[0].since, [offender for offender in absent if offender not in unaccepted]
+    tonight = problems(model)
+    since = symptoms.first_seen(tonight, before.findings) | since
     outcome.baseline.accepted = [replace(o, fix=None) for o in current.values() if o.accepted and o.targets]
     for id_, offender in current.items():
         if offender.accepted:
@@ -139,16 +142,32 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
             outcome.unchanged.append(replace(offender, since=since[id_]))
         else:
             outcome.new.append(offender)
-    results, pending = by_key(replace(model, results=[*model.results, *model.absent], absent=[])), list[Offender]()
+
+    results = by_key(model)
+    pending: list[Offender] = []
     coverages = coverage_of(results, absent)
     for offender in absent:
-        tonight = results.get((offender.check, offender.cluster), [])
-        inapplicable = tonight and all(r.verdict is Verdict.NOT_EVALUATED and not is_open(r) for r in tonight)
-        if offender.check.startswith(copies.REHEARSALS):  # without a copy, it says nothing about the cluster
-            inapplicable = False
-        coverage = coverages[offender.check, offender.cluster]
-        resolved = (inapplicable or coverage.complete) and not coverage.left_out(offender) and not model.missing
-        (outcome.resolved if resolved else pending).append(offender)
+        key = offender.check, offender.cluster
+        if not model.missing and _is_resolved(offender, results.get(key, []), coverages[key]):
+            outcome.resolved.append(offender)
+        else:
+            pending.append(offender)
+
     outcome.baseline.findings = [*outcome.new, *outcome.unchanged, *pending]
-    ids = before.problem_ids | {finding.id: problem.id for problem in problems(model) for finding in problem.findings}
+    ids = before.problem_ids | {finding.id: problem.id for problem in tonight for finding in problem.findings}
     outcome.baseline.problem_ids = {o.id: ids[o.id] for o in outcome.baseline.findings if o.id in ids}
+
+
+def _is_resolved(offender: Offender, results: list[Result], coverage: Coverage) -> bool:
+    """Whether the results of its check show that an earlier finding, which they lack, is gone."""
+    if coverage.judged(offender):
+        return True
+
+    if offender.check.startswith(copies.REHEARSALS):  # without a copy, it says nothing about the cluster
+        return False
+    return bool(results) and all(map(_has_nothing_to_check, results)) and not coverage.left_out(offender)
+
+
+def _has_nothing_to_check(result: Result) -> bool:
+    """Whether a check is not evaluated because its objects are gone, and not because it could not run."""
+    return result.verdict is Verdict.NOT_EVALUATED and not is_open(result) and not result.unfinished

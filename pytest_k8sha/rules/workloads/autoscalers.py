@@ -90,7 +90,7 @@ def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[Finding]:
             yield Finding.inconclusive(scaler, reason)
             continue
         if not problems and _is_worker(inventory, scaler):
-            yield Finding.skipped(scaler, f"its target is {SINGLE_WORKER}")
+            yield Finding.not_applicable(scaler, f"its target is {SINGLE_WORKER}")
             continue
         least, most = value_at(scaler, "spec.minReplicas") or 1, value_at(scaler, "spec.maxReplicas")
         yield Finding.that(

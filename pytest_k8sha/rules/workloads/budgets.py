@@ -79,7 +79,9 @@ def coverage(inventory: Inventory) -> Iterator[Finding]:
             some = f", for {covered} of its {len(pods)} pods" if covered < len(pods) else ""
             yield Finding.passed(workload, f"PodDisruptionBudget {_names(budgets)}{some}", related=budgets)
         elif inventory.wanted(workload) < 2:
-            yield Finding.skipped(workload, "one replica: a budget could only block every drain (see AVL-WRK-001)")
+            yield Finding.not_applicable(
+                workload, "one replica: a budget could only block every drain (see AVL-WRK-001)"
+            )
         else:
             yield _uncovered(inventory, workload)
     yield from unmanaged_pods.left_out(inventory)
@@ -173,7 +175,7 @@ def _of_workloads(inventory: Inventory, budget: Object) -> Finding:
     if selected > stay:
         return result
     if handling := drain_handling(inventory, budget):
-        return Finding.skipped(budget, f"{result.seen} by eviction alone; {handling}", related=workloads)
+        return Finding.not_applicable(budget, f"{result.seen} by eviction alone; {handling}", related=workloads)
     total, owner = sum(map(inventory.wanted, workloads)), owner_of(budget)
     if total == 1:
         if choices := shared_claims.decision(workloads[0]):

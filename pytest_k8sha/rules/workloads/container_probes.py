@@ -56,10 +56,10 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
     liveness probe would kill a slow start."""
     for workload in inventory.workloads:
         if not inventory.gets_requests(workload):
-            yield Finding.skipped(workload, "no Service selects it and it declares no port, except for metrics")
+            yield Finding.not_applicable(workload, "no Service selects it and it declares no port, except for metrics")
             continue
         if inventory.is_single_worker(workload):
-            yield Finding.skipped(workload, SINGLE_WORKER)
+            yield Finding.not_applicable(workload, SINGLE_WORKER)
             continue
         serving = inventory.serving(workload)
         helpers = [c for c in [*workload.containers, *workload.sidecars] if c not in serving]
@@ -115,13 +115,13 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
     """
     for workload in inventory.workloads:
         if not inventory.gets_requests(workload):
-            yield Finding.skipped(workload, "it gets no requests")
+            yield Finding.not_applicable(workload, "it gets no requests")
             continue
         for container in [*workload.containers, *workload.sidecars]:
             ready, live = container.get("readinessProbe"), container.get("livenessProbe")
             name = f"{workload} container {container.get('name')}"
             if not ready or not live:
-                yield Finding.skipped(name, "it does not have both probes (see AVL-PRB-001)", about=workload)
+                yield Finding.not_applicable(name, "it does not have both probes (see AVL-PRB-001)", about=workload)
                 continue
             ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
             identical = handlers_of(ready, ports) == handlers_of(live, ports)

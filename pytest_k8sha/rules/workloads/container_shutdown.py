@@ -63,7 +63,7 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
     finish. Only a workload that a Service selects receives requests."""
     for workload in inventory.workloads:
         if not inventory.fronts_of(workload):
-            yield Finding.skipped(workload, "no Service selects it, or only one for its metrics")
+            yield Finding.not_applicable(workload, "no Service selects it, or only one for its metrics")
             continue
         grace = workload.pod.get("terminationGracePeriodSeconds")
         grace = DEFAULT_GRACE if grace is None else int(grace)
@@ -79,7 +79,7 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
             elif not result.is_passed and not hook and workload.derived and not custom_kinds.of(workload):
                 result = Finding.skipped(result.subject, "its operator decides how the pods shut down", about=workload)
             elif not result.is_passed and result.code != "grace-period-too-short" and no_delay:
-                result = Finding.skipped(result.subject, no_delay, about=workload)
+                result = Finding.not_applicable(result.subject, no_delay, about=workload)
             yield result
     yield from unmanaged_pods.unjudged(inventory)
 

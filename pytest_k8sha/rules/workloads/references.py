@@ -78,7 +78,7 @@ def _unjudged(inventory: Inventory, workload: Workload, manifests: Manifests | N
     """The result for a workload that needs no second replica, or whose number of replicas is unknown."""
     exemption = inventory.redundancy_exemption(workload)
     if exemption and (exemption != SINGLE_WORKER or not manifests or manifests.shows_services(workload.namespace)):
-        return Finding.skipped(workload, exemption)
+        return Finding.not_applicable(workload, exemption)
     reason = scale_to_zero.unread_minimum(inventory.indexes, inventory.indexes.autoscaler_of(workload))
     return Finding.inconclusive(workload, reason) if reason else None
 
@@ -195,7 +195,7 @@ def stateful_services(inventory: Inventory) -> Iterator[Finding]:
             observation = f"headless Service {name}"
         is_unused = not name or (governing is None and not inventory.gets_requests(workload))
         if is_unused and inventory.is_single_worker(workload):
-            yield Finding.skipped(workload, SINGLE_WORKER)
+            yield Finding.not_applicable(workload, SINGLE_WORKER)
             continue
         yield Finding.that(
             not code,

@@ -56,7 +56,7 @@ def replaceable(inventory: Inventory) -> Iterator[Finding]:
     topology = Topology(inventory)
     for workload in inventory.scalable:
         if inventory.wanted(workload) < 2:
-            yield Finding.skipped(workload, ONE_REPLICA)
+            yield Finding.not_applicable(workload, ONE_REPLICA)
         else:
             yield from _Replacement(topology, workload).results()
     yield from left_out(inventory)

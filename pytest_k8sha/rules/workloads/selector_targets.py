@@ -155,7 +155,7 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
         spec, namespace = obj.get("spec") or {}, obj["metadata"].get("namespace", "")
         selector = spec.get("selector")
         if is_service and (not selector or spec.get("type") == "ExternalName"):
-            yield Finding.skipped(obj, "it has no selector")
+            yield Finding.not_applicable(obj, "it has no selector")
             continue
         if namespace not in namespaces:
             namespaces[namespace] = _Targets(inventory, namespace)
@@ -168,7 +168,7 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
             else:
                 yield Finding.passed(obj, f"selects {text(selector)}")
         elif reason := targets.expected_empty(obj, plain):
-            yield Finding.skipped(obj, reason)
+            yield Finding.not_applicable(obj, reason)
         else:
             field = "spec.selector.matchLabels" if "matchLabels" in (selector or {}) else "spec.selector"
             yield _misses(obj, text(selector), targets.nearest(plain), field, plain)

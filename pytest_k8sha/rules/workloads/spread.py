@@ -85,7 +85,7 @@ def _over_places(topology: Topology, judge: Callable[[Topology, Workload, str], 
     inventory = topology.inventory
     for workload in inventory.scalable:
         if inventory.wanted(workload) < 2:
-            yield Finding.skipped(workload, ONE_REPLICA)
+            yield Finding.not_applicable(workload, ONE_REPLICA)
         else:
             yield from (judge(topology, workload, key) for key in PLACES)
     yield from left_out(inventory)
@@ -111,7 +111,9 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     if reason := _kept_apart(topology, workload, key):
         return Finding.passed(subject, reason, about=workload)
     if key == ZONE and not effective and exceeds_each_zone(topology, workload):
-        return Finding.skipped(subject, "each replica needs its own node, and no zone has enough now", about=workload)
+        return Finding.not_applicable(
+            subject, "each replica needs its own node, and no zone has enough now", about=workload
+        )
     if terms and not effective:
         texts = ((term, text(term.selector) if term.selector else "no pod of its namespace") for term in terms)
         selectors = "; ".join(f"{described(term, replicas)} selects {selector}" for term, selector in texts)
@@ -127,7 +129,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
         zones = placed(topology.inventory, workload, ZONE).keys() - {UNKNOWN}
         if key == ZONE and len(zones) > 1 and any(t.key == HOST and t.binds(replicas) for t in terms_of(workload)):
             note = f"its spread is required over nodes and preferred over zones; it now runs in {len(zones)} zones"
-            return Finding.skipped(subject, note, about=workload)
+            return Finding.not_applicable(subject, note, about=workload)
         return failure("spread-not-enforced", observation)
     # Anti-affinity and minDomains leave a pod Pending, for which an autoscaler adds a node.
     scales_up = any(not term.is_constraint or term.min_domains > 1 for term in binding)
@@ -305,7 +307,7 @@ def losses(inventory: Inventory) -> Iterator[Finding]:
     topology, totals = Topology(inventory), _Totals()
     for workload in inventory.scalable:
         if reason := inventory.redundancy_exemption(workload):
-            yield Finding.skipped(workload, reason)
+            yield Finding.not_applicable(workload, reason)
             continue
         for key, domain in PLACES.items():
             if key == ZONE and not topology.zoned:

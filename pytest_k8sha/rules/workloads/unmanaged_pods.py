@@ -44,7 +44,7 @@ def unjudged(inventory: Inventory) -> Iterator[Finding]:
     """Skips the pods of no workload, and gives the reason."""
     for owner, pods in by_owner(inventory).items():
         if all(map(runs_to_completion, pods)):
-            yield Finding.skipped(owner, "its pods run to completion, so it is not a service")
+            yield Finding.not_applicable(owner, "its pods run to completion, so it is not a service")
         elif not owner_of(pods[0]):
             yield Finding.skipped(owner, "a pod without a controller has no replicas and no template")
         else:

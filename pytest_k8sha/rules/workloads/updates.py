@@ -104,15 +104,15 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
         elif workload.kind == "StatefulSet":
             result = _stateful_rollout(workload)
             if result.is_failed and inventory.indexes.replica_group(workload):
-                result = Finding.skipped(workload, "its operator updates it as one of several replicas")
+                result = Finding.not_applicable(workload, "its operator updates it as one of several replicas")
         elif inventory.must_run_alone(workload):
-            result = Finding.skipped(workload, ALONE)
+            result = Finding.not_applicable(workload, ALONE)
         elif value_at(workload.spec, "strategy.type") == "Recreate":
             result = _recreate(inventory, topology, workload)
         else:
             result = _rolling(inventory, topology, workload, allowed)
         if result.is_failed and not result.code.startswith(_NO_SURGE) and inventory.is_single_worker(workload):
-            result = Finding.skipped(workload, SINGLE_WORKER)
+            result = Finding.not_applicable(workload, SINGLE_WORKER)
         if result.is_passed and inventory.nodes:
             result = _doubt(topology, workload) or with_room(workload, result)
         yield result
@@ -134,7 +134,7 @@ def _doubt(topology: Topology, workload: Workload) -> Finding | None:
 
 def _recreate(inventory: Inventory, topology: Topology, workload: Workload) -> Finding:
     if inventory.indexes.replica_group(workload):
-        return Finding.skipped(workload, "its operator updates it as one of several replicas")
+        return Finding.not_applicable(workload, "its operator updates it as one of several replicas")
     remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1 if that pod fits"
     if inventory.wanted(workload) == 1 and (choices := shared_claims.decision(workload)):
         remedy = f"keep Recreate, so that two pods never run at once, and {choices}"
@@ -207,7 +207,9 @@ def _stateful_rollout(workload: Workload) -> Finding:
     # The controller rounds down, though the API reference says up (``getStatefulSetMaxUnavailable``).
     unavailable = min(workload.replicas, max(1, scaled(max_unavailable, workload.replicas, up=False)))
     if strategy.get("type") == "OnDelete":
-        return Finding.skipped(workload, "updateStrategy OnDelete: pods are updated only when an operator deletes them")
+        return Finding.not_applicable(
+            workload, "updateStrategy OnDelete: pods are updated only when an operator deletes them"
+        )
     remedy = "set spec.updateStrategy.rollingUpdate.maxUnavailable: 1"
     if workload.replicas <= 1:
         remedy = shared_claims.qualified(workload, "set spec.replicas: 2 or more")

@@ -155,9 +155,9 @@ def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
     """Each webhook that fails closed has two ready pods on two nodes, and does not have to admit its own pods."""
     for hook in hooks:
         if not hook.fails:
-            yield Finding.skipped(hook, "it fails open (failurePolicy: Ignore), so writes succeed without it")
+            yield Finding.not_applicable(hook, "it fails open (failurePolicy: Ignore), so writes succeed without it")
         elif not hook.webhook.get("rules"):
-            yield Finding.skipped(hook, "it has no rules, so it is never called")
+            yield Finding.not_applicable(hook, "it has no rules, so it is never called")
         elif not hook.service.get("spec"):
             text = "failurePolicy Fail, and its Service does not exist, so every request that it matches is rejected"
             remedy = "correct clientConfig.service, or delete the configuration if its program was uninstalled"

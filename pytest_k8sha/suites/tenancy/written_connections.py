@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.model import ALL_NAMESPACES, ObjectRef
+from pytest_k8sha.core.model import ALL_NAMESPACES, EXCEPT_TENANT, OTHER_TENANTS, ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -140,7 +140,9 @@ def _judge_target(
         else:
             closed.append(source)
     for text, names in undecided.items():
-        judge.unsure(_subject(names, target), text, related=_tenants(names))
+        judge.unsure(_subject(names, target), text, name=_name(target), related=_tenants(names))
+
+    open_to_all = _targets_open_to_all(groups.values(), set(openings))
     for by_source in groups.values():
         names, undeclared = [*by_source], next(iter(by_source.values()))
         spaces = {opening.target.pod.namespace.name: None for opening in undeclared}
@@ -149,9 +151,9 @@ def _judge_target(
         remedy = _remedy(admission, (opening for part in by_source.values() for opening in part), ", ".join(spaces))
         if hints and admission == "not isolated":
             remedy = f"correct the podSelector of {'; '.join(hints[:SHOWN])}. Or {remedy}"
-        code = f"{CODES[admission]}:{','.join(sorted({opening.port for opening in undeclared}))}"
+        code = _code(undeclared)
         fix = _fix(connections, isolation(target.name), sources[names[0]], target)
-        targets = {f"{opening.target}: {opening.port}" for opening in undeclared}
+        targets = _targets(undeclared) if admission == "named" else open_to_all[code]
         if admission == "named" and _admits_all_namespaces(connections.reachability, spaces):
             targets.add(ALL_NAMESPACES)
         # The first namespace is part of the id of the problem.
@@ -160,6 +162,7 @@ def _judge_target(
             _subject(names, target),
             seen=_described(undeclared),
             remedy=remedy,
+            name="" if admission == "named" else _name(target),
             code=code,
             namespace=next(iter(spaces)),
             fix=fix,
@@ -168,6 +171,35 @@ def _judge_target(
         )
     if closed:
         judge.ok(f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods")
+
+
+def _code(openings: Sequence[Opening]) -> str:
+    ports = sorted({opening.port for opening in openings})
+    return f"{CODES[openings[0].admission]}:{','.join(ports)}"
+
+
+def _targets(openings: Iterable[Opening]) -> set[str]:
+    return {f"{opening.target}: {opening.port}" for opening in openings}
+
+
+def _targets_open_to_all(groups: Iterable[dict[str, list[Opening]]], tenants: set[str]) -> dict[str, set[str]]:
+    """Returns `Finding.targets` by cause code, for the findings whose name does not list the sources.
+
+    Findings with the same code then have the same id, so they get the same targets. These also name the ``tenants``
+    that lack the access: it is news if one of those gains it, but not if a tenant is created.
+    """
+    targets: dict[str, set[str]] = {}
+    sources: dict[str, set[str]] = {}
+    for by_source in groups:
+        openings = next(iter(by_source.values()))
+        if openings[0].admission != "named":
+            code = _code(openings)
+            targets.setdefault(code, set()).update(_targets(openings))
+            sources.setdefault(code, set()).update(by_source)
+
+    for code, names in sources.items():
+        targets[code].update(f"{EXCEPT_TENANT}{name}" for name in tenants - names)
+    return targets
 
 
 def _remedy(admission: Admission, openings: Iterable[Opening], spaces: str) -> str:
@@ -202,6 +234,11 @@ def _tenants(names: Iterable[str]) -> list[ObjectRef]:
 
 def _subject(sources: Sequence[str], target: TenantPods) -> str:
     return f"tenant{'s' if len(sources) > 1 else ''} {', '.join(sources)} → tenant {target.name}"
+
+
+def _name(target: TenantPods) -> str:
+    """Omits the sources, so that a finding keeps its identity when tenants are created or deleted."""
+    return f"{OTHER_TENANTS} → tenant {target.name}"
 
 
 def _undecided(answer: str, reasons: Iterable[Sequence[str]]) -> str:

@@ -87,7 +87,7 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
         return None
     annotations, config = annotations_of(ingress), nginx.settings or {}
     if annotations.get(f"{nginx.prefix}/canary") == "true":
-        return Finding.skipped(ingress, "a canary uses the settings of its main Ingress")
+        return Finding.not_applicable(ingress, "a canary uses the settings of its main Ingress")
 
     def setting(name: str, default: str) -> str:
         return str(annotations.get(f"{nginx.prefix}/{name}") or config.get(name) or default)

@@ -170,7 +170,7 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
     """Returns whether a job covers the volume. ``attaches`` is the value of the setting `WHILE_DETACHED`."""
     status = volume.get("status") or {}
     if (volume.get("spec") or {}).get("cloneMode") == LINKED_CLONE:
-        return Finding.skipped(volume, "it is a linked clone, which takes no snapshot and no backup")
+        return Finding.not_applicable(volume, "it is a linked clone, which takes no snapshot and no backup")
     if status.get("restoreRequired"):
         return Finding.skipped(volume, "it is being restored from a backup, and no job runs for it")
     if status.get("robustness") == "faulted":

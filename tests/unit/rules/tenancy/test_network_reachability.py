@@ -75,7 +75,7 @@ def test_a_policy_that_selects_no_pod_leaves_the_database_open() -> None:
     found = connections(misspelt, policy("shop", "deny", **ISOLATED))
     assert ways(found) == {("shop", "bank/ledger", "every port")}
     (text,) = failures(found).values()
-    assert detection.failures(judged(found)) == [("tenant shop → tenant bank", "ingress-not-isolated:every port")]
+    assert detection.failures(judged(found)) == [("other tenants → tenant bank", "ingress-not-isolated:every port")]
     assert "shop/web, shop/worker → bank/ledger, every port" in text
     assert all(value in text for value in ("podSelector", "bank/only-bank", "app=leger", "app=ledger"))
 
@@ -107,7 +107,7 @@ def test_a_label_that_every_pod_can_have_restricts_nothing(peer: dict[str, Any],
     """No pod of the shop has the label, and anyone who creates pods there can give it to one."""
     entry = policy("bank", "entry", podSelector={}, ingress=[{"from": [peer], "ports": [{"port": "sql"}]}])
     found, pair = connections(entry, policy("shop", "deny", **ISOLATED)), "tenant shop → tenant bank"
-    assert (pair, "ingress-from-all-namespaces:TCP 5432") in detection.failures(judged(found))
+    assert ("other tenants → tenant bank", "ingress-from-all-namespaces:TCP 5432") in detection.failures(judged(found))
     assert all(value in failures(found)[pair] for value in (f"{label} → bank/ledger", "bank/entry"))
 
 
