@@ -6,8 +6,11 @@ import copy
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.tenancy import cloud_roles
+
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 
@@ -44,3 +47,9 @@ def writer(tenant: Tenant, resource: str, group: str = "") -> tuple[Persona | No
         if person := next(permitted(people, tenant.namespace, verb, resource, group), None):
             return person, verb == "create"
     return None, False
+
+
+def report_no_writer(judge: Judge, tenant: Tenant, subject: str) -> None:
+    """Passes a subject for which `writer` found no persona, and reports the personas whose cloud roles are unknown."""
+    judge.ok(subject, "no persona of the tenant may create or change any")
+    cloud_roles.report_unseen(judge, *tenant.personas.values())

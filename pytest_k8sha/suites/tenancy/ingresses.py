@@ -13,7 +13,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
-from pytest_k8sha.rules.tenancy.writers import each_namespace, writer
+from pytest_k8sha.rules.tenancy.writers import each_namespace, report_no_writer, writer
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
@@ -64,8 +64,7 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     for tenant, other in pairs:
         persona, creates = writer(tenant, "ingresses", API)
         if persona is None:
-            reason = "no persona of the tenant may create or change any"
-            about_namespace(judge, tenant.namespace).ok(f"{tenant.namespace}: ingresses", reason)
+            report_no_writer(about_namespace(judge, tenant.namespace), tenant, f"{tenant.namespace}: ingresses")
             continue
         own_ingress, foreign_host = right(tenant), f"app.{other.expects.domains[0]}"
         if creates and not positive_control(judge, persona.client, _create(tenant, own_ingress["spec"]), str(persona)):

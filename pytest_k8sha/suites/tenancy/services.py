@@ -14,11 +14,10 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import METADATA_SERVICE, nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import EXTERNAL_IPS, QUOTA
-from pytest_k8sha.rules.tenancy import cloud_roles
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
-from pytest_k8sha.rules.tenancy.writers import each_namespace, writer
+from pytest_k8sha.rules.tenancy.writers import each_namespace, report_no_writer, writer
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import ENGINES, refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
@@ -64,7 +63,7 @@ def judge_fields(
         scoped = about_namespace(judge, tenant.namespace)
         persona, creates = writer(tenant, "services")
         if persona is None:
-            scoped.ok(f"{tenant.namespace}: services", "no persona of the tenant may create or change any")
+            report_no_writer(scoped, tenant, f"{tenant.namespace}: services")
             continue
         if creates and not positive_control(judge, persona.client, _create(tenant, {}), str(persona)):
             continue
@@ -166,8 +165,7 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         scoped = about_namespace(judge, tenant.namespace)
         persona, creates = writer(tenant, "services")
         if persona is None:
-            scoped.ok(f"{tenant.namespace}: services", "no persona of the tenant may create or change any")
-            cloud_roles.report_unseen(judge, *tenant.personas.values())
+            report_no_writer(scoped, tenant, f"{tenant.namespace}: services")
             continue
         if not creates:
             reason = f"{persona} may update but not create them, and there is none to update in a dry run"

@@ -10,9 +10,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Inconclusive, name_of, nonce
-from pytest_k8sha.rules.tenancy import cloud_roles
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
-from pytest_k8sha.rules.tenancy.writers import writer
+from pytest_k8sha.rules.tenancy.writers import report_no_writer, writer
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.suites.tenancy.admission_policies import refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
@@ -135,8 +134,7 @@ def _judge_kind(judge: Judge, trial: _Trial) -> None:
     routes = f"{tenant.namespace}: {kind.plural}"
     persona, creates = writer(tenant, kind.plural, GROUP)
     if persona is None:
-        judge.ok(routes, "no persona of the tenant may create or change any")
-        cloud_roles.report_unseen(judge, *tenant.personas.values())
+        report_no_writer(judge, tenant, routes)
         return
     for unreadable in trial.gateways.unreadable(*PARENTS):
         raise Inconclusive(unreadable.seen)

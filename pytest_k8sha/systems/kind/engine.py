@@ -9,12 +9,12 @@ import re
 import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.core import clock, commands, processes, wait
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
-from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.extension import EnvironmentFailure, K8shaError
 from pytest_k8sha.systems.kind import frozen_cgroups
 from pytest_k8sha.systems.kind.image_names import full_name

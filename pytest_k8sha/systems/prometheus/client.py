@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from math import inf
 from typing import Any, TypeVar
 from urllib.parse import urlencode, urlsplit
@@ -12,7 +13,6 @@ from urllib.parse import urlencode, urlsplit
 import promql_parser as ast
 
 from pytest_k8sha.core import clock, http_request
-from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.extension import Inconclusive, redact_text
 from pytest_k8sha.faults.probes.metric_sources import ClusterAges, LoadedRule, MetricSample, MissingSeries
 from pytest_k8sha.systems.prometheus import promql

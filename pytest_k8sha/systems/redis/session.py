@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from binascii import crc_hqx
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, cached_property
 from itertools import count
 
-from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.extension import Inconclusive, K8shaError, Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.systems.redis.client import Client
 
