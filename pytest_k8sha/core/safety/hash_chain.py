@@ -261,6 +261,15 @@ def raw_lines(path: Path) -> Iterator[bytes]:
         raise UsageError(f"the record cannot be read: {error.strerror}", value=str(path)) from error
 
 
+@dataclass
+class _Chain:
+    """What is known about a record from the lines that were read so far."""
+
+    head: str = GENESIS
+    length: int = 0
+    problems: list[Problem] = field(default_factory=list)
+
+
 class Reader:
     """Reads a record line by line and checks its chain, without keeping the lines.
 
@@ -269,40 +278,67 @@ class Reader:
 
     def __init__(self, path: Path, *, canonical: bool = False) -> None:
         self.path = path
-        self.head, self.length = GENESIS, 0
-        self.problems: list[Problem] = []
-        self.lines = self._scan(canonical=canonical)
+        self._chain = _Chain()
 
-    def _scan(self, *, canonical: bool) -> Iterator[Line]:
-        links, rest, number = [], b"", 0
-        for number, text in enumerate(raw_lines(self.path), start=1):
-            if not text.endswith(b"\n"):
-                rest = text
-                break
-            raw = text[:-1]
-            line = record_line.parse(raw)
-            if line is None:
-                self.problems.append(Problem(number, "format", "not a line of a record"))
-                if number - self.length > limits.UNREADABLE_LINES:
-                    reason = f"not a record: more lines than the limit of {limits.UNREADABLE_LINES:,} cannot be read"
-                    raise limits.LimitExceeded(self.path, reason)
-                continue
-            if damage := record_line.damage(raw, line):
-                self.problems.append(Problem(number, "chain", damage))
-            elif canonical and not record_line.canonical(raw, line):
-                self.problems.append(Problem(number, "format", "not in the canonical form of RFC 8785"))
-            else:
-                links.append(chain_order.Link(number, line["seq"], line["prev"], line["hash"]))
-            self.head, self.length = line["hash"], self.length + 1
-            yield line
-        if not self.length and (self.problems or not rest.startswith(b'{"data":'[: len(rest)])):
-            remedy = "give a record.jsonl, or upgrade pytest-k8sha if a newer release wrote it"
-            raise UsageError("not a record: no line of it can be read", value=str(self.path), remedy=remedy)
-        damaged = [problem.line for problem in self.problems]
-        self.problems += [Problem(at, "chain", message) for at, message in chain_order.problems(links, damaged)]
-        if rest:
-            self.problems.append(Problem(number, "cut", "cut short; the run crashed or is still writing"))
-        self.problems.sort(key=lambda problem: problem.line)
+        # The generator must not refer to the reader. With such a cycle, a caller that needs only the first line would
+        # leave the file open until the next garbage collection.
+        self.lines = _scan(path, self._chain, canonical=canonical)
+
+    @property
+    def head(self) -> str:
+        return self._chain.head
+
+    @property
+    def length(self) -> int:
+        return self._chain.length
+
+    @property
+    def problems(self) -> list[Problem]:
+        return self._chain.problems
+
+
+def _scan(path: Path, chain: _Chain, *, canonical: bool) -> Iterator[Line]:
+    """Yields the lines of a record, and updates ``chain``."""
+    links = []
+    incomplete_line = b""
+    number = 0
+
+    for number, text in enumerate(raw_lines(path), start=1):
+        if not text.endswith(b"\n"):
+            incomplete_line = text
+            break
+
+        raw = text[:-1]
+        line = record_line.parse(raw)
+        if line is None:
+            chain.problems.append(Problem(number, "format", "not a line of a record"))
+            if number - chain.length > limits.UNREADABLE_LINES:
+                reason = f"not a record: more lines than the limit of {limits.UNREADABLE_LINES:,} cannot be read"
+                raise limits.LimitExceeded(path, reason)
+            continue
+
+        if damage := record_line.damage(raw, line):
+            chain.problems.append(Problem(number, "chain", damage))
+        elif canonical and not record_line.canonical(raw, line):
+            chain.problems.append(Problem(number, "format", "not in the canonical form of RFC 8785"))
+        else:
+            links.append(chain_order.Link(number, line["seq"], line["prev"], line["hash"]))
+
+        chain.head = line["hash"]
+        chain.length += 1
+        yield line
+
+    # A run that has just started may have written only a part of its first line.
+    starts_like_record = incomplete_line.startswith(b'{"data":'[: len(incomplete_line)])
+    if not chain.length and (chain.problems or not starts_like_record):
+        remedy = "give a record.jsonl, or upgrade pytest-k8sha if a newer release wrote it"
+        raise UsageError("not a record: no line of it can be read", value=str(path), remedy=remedy)
+
+    damaged = [problem.line for problem in chain.problems]
+    chain.problems += [Problem(at, "chain", message) for at, message in chain_order.problems(links, damaged)]
+    if incomplete_line:
+        chain.problems.append(Problem(number, "cut", "cut short; the run crashed or is still writing"))
+    chain.problems.sort(key=lambda problem: problem.line)
 
 
 def read(path: Path) -> RecordFile:

@@ -10,12 +10,14 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import psutil
 import pytest
 import rfc8785
 from click.testing import CliRunner
 
 from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.safety import hash_chain, record_line
 from tests.unit.drill_sample import write_drill
 
@@ -109,10 +111,21 @@ def test_a_report_keeps_less_than_its_record_in_memory(tmp_path: Path) -> None:
     finally:
         tracemalloc.stop()
     assert sum(len(result.findings) for result in model.results) == 1000
-    assert peak < record.path.stat().st_size * 0.7
+    assert peak < record.path.stat().st_size * 0.85  # a copy of each remedy would take more than the whole file
+
+
+def test_reading_only_the_first_line_leaves_no_file_open() -> None:
+    """The history reads the first line of each night. macOS allows 256 open files."""
+    with garbage_collection.paused():
+        before = psutil.Process().num_fds()
+        for _ in range(20):
+            next(hash_chain.Reader(RECORD).lines)
+
+        assert psutil.Process().num_fds() <= before
 
 
 def test_a_text_that_resembles_an_exponent_needs_no_slow_encoder(monkeypatch: pytest.MonkeyPatch) -> None:
+    pytest.importorskip("orjson", reason="orjson has no wheel for this Python")
     line: Any = json.loads(LINES[0]) | {"data": {"seen": "1 on node-1, 2 on node-2"}}
     expected = rfc8785.dumps(line)
     monkeypatch.delattr(rfc8785, "dumps")
