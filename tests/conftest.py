@@ -150,6 +150,7 @@ def no_surprises() -> Iterator[None]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("K8SHA_CACHE", str(Settings.from_environment().cache))
+        patch.setenv("USER", os.environ.get("USER") or "tester")  # in a container, the user may have no name
         patch.delenv("KUBECONFIG", raising=False)
         patch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
         patch.setenv("PYTEST_ADDOPTS", " ".join(LIGHT))

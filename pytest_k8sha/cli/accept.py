@@ -213,5 +213,6 @@ def _user() -> str:
 
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
-        return _required("--owner", None)
+    except (KeyError, OSError) as error:
+        problem = "an exception needs an owner, and the current user has no name"
+        raise UsageError(problem, remedy="add --owner NAME") from error

@@ -15,9 +15,9 @@ T = TypeVar("T")
 class cached_property(functools.cached_property[T]):  # noqa: N801 - named like the class that it replaces
     """`functools.cached_property` with one lock for each instance.
 
-    Use it for a value that takes requests to compute, or that must exist only once, such as a client, a server or a
-    folder. The standard class is only right for calculations. In Python 3.11 all instances share one lock, so an
-    unresponsive cluster would block all others. Later versions have no lock, so each thread would get its own value.
+    Use it for a value that waits for a cluster, or that must exist only once, such as a client, a server or a folder.
+    With the standard class, all instances share one lock in Python 3.11, so an unresponsive cluster would block all
+    others. Later versions have no lock, so each thread would get its own value.
     """
 
     def __init__(self, func: Callable[[Any], T]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import sys
 from dataclasses import replace
@@ -29,7 +30,9 @@ def test_help_says_what_a_script_does(script: Path, tmp_path: Path) -> None:
     """It prints the words at the script's head and does nothing: there is neither a home nor a program for more."""
     programs = tmp_path / "bin"
     programs.mkdir()
-    (programs / "python3").symlink_to(sys.executable)
+    # Through a link, Python would not find its virtual environment.
+    (programs / "python3").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} "$@"\n')
+    (programs / "python3").chmod(0o755)
     for name in ("basename", "bash", "dirname", "sed"):
         (programs / name).symlink_to(str(shutil.which(name)))
     env = {"PATH": str(programs), "HOME": str(tmp_path / "none")}

@@ -129,7 +129,6 @@ def test_a_stream_is_cut_off_at_the_limit() -> None:
         ("a.json", tarfile.REGTYPE, 5 << 30, "limit of 4 GiB"),
         ("a.json", tarfile.REGTYPE, 900 << 20, "limit of 250 times its size"),
         ("skipped.bin", tarfile.REGTYPE, 5 << 30, "limit of 4 GiB"),
-        ("header", tarfile.XHDTYPE, 3 << 30, "limit of 250 times its size"),
     ],
 )
 def test_an_archive_is_refused_by_its_declared_size(
@@ -141,6 +140,18 @@ def test_an_archive_is_refused_by_its_declared_size(
     path = tmp_path / "backup.tgz"
     path.write_bytes(gzip.compress(member.tobuf()))
     assert limit in refusal(backup.read, path)
+
+
+def test_an_extended_header_counts_towards_the_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """tarfile reads such a header by itself: at once, or in newer releases in parts. So it needs real content."""
+    monkeypatch.setattr(limits, "COMPRESSION_RATIO_FROM", 1 << 20)
+    header = tarfile.TarInfo("header")
+    header.type = tarfile.XHDTYPE
+    header.size = 8 << 20
+    path = tmp_path / "backup.tgz"
+    path.write_bytes(gzip.compress(header.tobuf() + bytes(header.size)))
+
+    assert "limit of 250 times its size" in refusal(backup.read, path)
 
 
 def packed(folder: Path, content: bytes, name: str = "a.yaml") -> list[Path]:

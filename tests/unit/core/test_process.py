@@ -45,9 +45,8 @@ def test_another_process_with_the_number_is_another() -> None:
 def test_a_name_with_brackets_is_read(tmp_path: Path) -> None:
     """Programs may be called anything; the kernel writes the name between brackets and escapes nothing."""
     program = tmp_path / "a) 1 (b"
-    program.write_text(f"#!{sys.executable}\n{WAIT}\n")
-    program.chmod(0o755)
-    running = processes.start([program], die_with_parent=True)
+    program.symlink_to(Path(sys.executable).resolve())
+    running = processes.start([program, "-c", WAIT], die_with_parent=True)
     try:
         assert running.id.created >= ProcessId.own().created
     finally:

@@ -31,6 +31,7 @@ def volume(tmp_path: Path) -> Path:
         (tmp_path / name).mkdir()
     for name in ("lost+found/7", "a folder/back\\slash", "a folder/plain", "-n"):
         (tmp_path / name).write_text(name)
+        (tmp_path / name).chmod(0o644)  # whatever the umask is
     (tmp_path / "link").symlink_to("a folder/plain")
     return tmp_path
 

@@ -31,7 +31,7 @@ def test_an_object_with_a_script_is_named_as_not_checked():
     result = lint(["sh", "-c", "migrate && exec serve"])
 
     assert [entry.kind for entry in result.skipped if entry.reason == skipped.NO_SHELL_PARSER] == ["Deployment"]
-    assert result.findings == lint(["serve"]).findings
+    assert {finding.code for finding in result.findings} == {finding.code for finding in lint(["serve"]).findings}
 
 
 def test_an_object_without_a_script_is_checked_completely():

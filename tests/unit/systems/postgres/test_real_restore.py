@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import pwd
 import shutil
 import tempfile
 from pathlib import Path
@@ -45,6 +46,11 @@ class Server:
 def server():
     if not list(Path("/usr/lib/postgresql").glob("*/bin/initdb")):
         pytest.skip("Debian's package postgresql is not installed")
+    try:
+        pwd.getpwuid(os.getuid())
+    except KeyError:
+        pytest.skip("initdb refuses a user that has no entry in /etc/passwd")
+
     server = Server(Path(tempfile.mkdtemp(prefix="k8sha-pg-")))  # PostgreSQL refuses root, and needs a short path
     if os.getuid() == 0:
         shutil.chown(server.home, "nobody")
