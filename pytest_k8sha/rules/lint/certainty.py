@@ -5,6 +5,7 @@ A missing object is never certain: it may exist in the cluster, and not in the r
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
@@ -22,6 +23,8 @@ _EXCLUSIVE = {
     ("PriorityClass", "globalDefault"),
 }
 """The kinds and fields whose value only one object of a cluster can have."""
+_ASKS_CONTROLLER = re.compile("generat|inject|replicat")
+"""Matches the annotations that ask a controller to fill in a ConfigMap or Secret."""
 
 
 def is_certain(finding: LintFinding, applied: ManifestSet, applied_with: Mapping[str, object]) -> bool:
@@ -58,7 +61,7 @@ def _may_get_keys(name: str, finding: LintFinding, applied: ManifestSet) -> bool
 
         if manifest.kind in {"ConfigMap", "Secret"}:
             annotations = manifest.data["metadata"].get("annotations") or {}
-            asks_controller = any(word in key for key in annotations for word in ("generat", "inject", "replicat"))
+            asks_controller = any(_ASKS_CONTROLLER.search(key) for key in annotations)
             is_token = manifest.data.get("type") == "kubernetes.io/service-account-token"
             if manifest.name == name and (asks_controller or is_token):
                 return True
@@ -98,5 +101,5 @@ def _is_claimed_twice(finding: LintFinding, applied: ManifestSet, applied_with: 
 
     value = finding.code.partition(":")[2]
     unit = applied_with.get(source.path, source.path)
-    others = [other for other in applied.manifests if other.kind == source.kind and other is not source]
-    return any(applied_with.get(other.path, other.path) == unit and value in _values(other, path) for other in others)
+    rivals = [other for other in applied.manifests if other.kind == source.kind and other is not source]
+    return any(applied_with.get(other.path, other.path) == unit and value in _values(other, path) for other in rivals)

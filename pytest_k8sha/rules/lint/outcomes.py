@@ -22,13 +22,15 @@ class Status(Enum):
 @dataclass(frozen=True)
 class Outcome:
     """``text`` has the rendered manifests, and ``reason`` says why there are none. ``position`` is the file and line
-    at which the program stopped, if that is known. ``command`` renders the package by hand."""
+    at which the program stopped, if that is known. ``command`` renders the package by hand. ``hint`` adds to
+    the remedy."""
 
     status: Status
     reason: str = ""
     text: str = field(default="", repr=False)
     position: tuple[Path, int] | None = None
     command: str = ""
+    hint: str = ""
 
 
 class NoResultError(Exception):

@@ -81,8 +81,8 @@ def _finding(rendering: Rendering, outcome: Outcome, release: str) -> LintFindin
     remedy = f"run `{outcome.command}` to see the error"
     if rendering.release.path is not None:
         remedy += ", with the values or patches of the release"
-    elif kind == "chart":
-        remedy += "; if it needs values that you pass, put an example of them into ci/test-values.yaml in the chart"
+    if outcome.hint:
+        remedy += f"; {outcome.hint}"
 
     finding = NOT_RENDERABLE.finding(str(file), line, 1, "", f"{subject}: {outcome.reason}")
     return replace(finding, remedy=remedy, code=f"refused:{release}" if release else "refused")

@@ -86,7 +86,8 @@ def overlay(change, before=None):
 
 
 def prod(text):
-    return {"prod/kustomization.yaml": text + "\n"}
+    """Removes the patch too, which would be an invalid manifest once nothing includes it."""
+    return {"prod/kustomization.yaml": text + "\n", "prod/replicas.yaml": None}
 
 
 BREAKING = {
@@ -148,7 +149,7 @@ NOT_CHECKED = {
     "fail without a value": chart({EXTRA: '{{ if not .Values.host }}{{ fail "set the host" }}{{ end }}'}),
     "empty tag": chart({"chart/values.yaml": VALUES.replace("1.0", "")}),
     "null password": chart({"chart/values.yaml": VALUES + "key:\n", EXTRA: SETTINGS % "{{ b64enc .Values.key }}"}),
-    "remote base": overlay(prod(f"resources: [../base, '{REMOTE}']") | {"prod/replicas.yaml": None}),
+    "remote base": overlay(prod(f"resources: [../base, '{REMOTE}']")),
     "generator file that Git ignores": overlay(
         {".gitignore": "*.env\n", "base/kustomization.yaml": "secretGenerator: [{name: a, envs: [a.env]}]\n"}
     ),

@@ -10,7 +10,7 @@ import os
 import re
 import shutil
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any
 
@@ -32,6 +32,7 @@ _EXAMPLES = ("ci/*-values.yaml", "values[-._]*.yaml", "values/*.yaml")  # the fi
 _TEMPLATE_IN_ERROR = re.compile(r"[\w.-]+/((?:charts/[\w.-]+/)*templates/[\w./-]*\w)(?::(\d+))?")
 _GENERATED_CHART = re.compile(r"(?m)^(?:name|version): *[\"']?[^\s#]*(?:[$<%@]|\{\{|__)")
 _MAY_NEED_VALUE = "helm does not render it, and it may need a value"
+_ADD_EXAMPLE = "if it needs values that you pass, put an example of them into ci/test-values.yaml in the chart"
 
 
 @dataclass
@@ -96,7 +97,7 @@ class Chart:
             return Outcome(Status.RENDERED, text=done.stdout)
         if self.is_deployed:
             return self._failure_of_release(files, done)
-        return self._with_example_values(files) or self._failure_with_defaults(files, done)
+        return self._with_example_values(files) or replace(self._failure_with_defaults(files, done), hint=_ADD_EXAMPLE)
 
     def _violates_schema(self, files: Files) -> bool:
         """Without a release, a value that is missing or empty is one that the user supplies."""
