@@ -70,9 +70,9 @@ class Baseline:
     def mark_new(self, result: Result) -> None:
         """Marks each finding of a classified result as new or not."""
         refusals = result.renderings.refused.items()
-        known = {finding.position for name, finding in refusals if name.partition(" (")[0] in self.failed}
+        unchanged = {finding.position for name, finding in refusals if name.partition(" (")[0] in self.failed}
         findings = compared(result.findings, self.entries)
-        result.findings = [replace(f, new=f.expired) if f.position in known else f for f in findings]
+        result.findings = [replace(f, new=f.expired) if f.position in unchanged else f for f in findings]
 
 
 def read(path: Path) -> list[Entry]:
