@@ -79,6 +79,8 @@ runs:
     env:
       LINT: ${{ inputs.lint }}
     run: |
+      # On arm64, the package leaves out the parser of shell scripts, because it has no wheel for musl.
+      [ "$(uname -m)" != aarch64 ] || pip install --quiet --only-binary :all: tree-sitter || true
       k8sha lint $LINT
   - name: Run the tests
     id: tests

@@ -10,6 +10,8 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 
 DEFAULT_KUBERNETES = "1.36.3"
 
+NO_HOME = "the current user has no home directory: HOME is not set, and /etc/passwd has no entry for the user"
+
 ENVIRONMENT = {
     "K8SHA_BIN_DIR": "a folder with etcd, kube-apiserver, kube-controller-manager, kube-scheduler and kwok",
     "KUBEBUILDER_ASSETS": "the same, under the name that envtest uses; searched second",
@@ -45,10 +47,17 @@ class Settings:
 
         dirs = PlatformDirs("k8sha", appauthor=False)
         get = os.environ.get
+        try:
+            # Without a home directory, older releases of platformdirs return a path that starts with a tilde.
+            cache = Path(get("K8SHA_CACHE") or dirs.user_cache_path.expanduser())
+            state = Path(get("K8SHA_STATE") or dirs.user_state_path.expanduser())
+        except RuntimeError as error:
+            raise EnvironmentFailure(NO_HOME, remedy="set HOME, or both K8SHA_CACHE and K8SHA_STATE") from error
+
         bin_dir, assets = get("K8SHA_BIN_DIR"), get("KUBEBUILDER_ASSETS")
         return cls(
-            cache=Path(get("K8SHA_CACHE") or dirs.user_cache_path),
-            state=Path(get("K8SHA_STATE") or dirs.user_state_path),
+            cache=cache,
+            state=state,
             bin_dir=Path(bin_dir) if bin_dir else None,
             kubebuilder_assets=Path(assets) if assets else None,
             mirror=get("K8SHA_MIRROR") or None,

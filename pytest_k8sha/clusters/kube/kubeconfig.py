@@ -11,7 +11,8 @@ from urllib.parse import quote
 
 from pytest_k8sha.clusters.kube.kubeconfig_rules import mistyped_fields
 from pytest_k8sha.core.addresses import join_host_port
-from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.errors import EnvironmentFailure, FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.settings import NO_HOME
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.connection import Connector
@@ -73,7 +74,13 @@ def paths(explicit: str | Path | None = None) -> list[Path]:
     if explicit:
         return [Path(explicit).expanduser()]
     listed = [Path(p).expanduser() for p in os.environ.get("KUBECONFIG", "").split(os.pathsep) if p]
-    return list(dict.fromkeys(listed)) or [Path.home() / ".kube" / "config"]
+    if listed:
+        return list(dict.fromkeys(listed))
+
+    try:
+        return [Path.home() / ".kube" / "config"]
+    except RuntimeError as error:
+        raise EnvironmentFailure(NO_HOME, remedy="set HOME or KUBECONFIG") from error
 
 
 def names(explicit: str | Path | None = None) -> list[str]:

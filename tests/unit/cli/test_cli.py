@@ -67,7 +67,7 @@ def test_a_bundled_run_does_not_tarry(tmp_path: Path) -> None:
         f"done = pytest.main({argv!r})\n"
         "print('LEFT', int(done), 'hypothesis' in sys.modules, gc.get_freeze_count() > 10_000)\n"
     )
-    done = processes.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT)})
+    done = processes.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT), "HOME": str(tmp_path)})
     assert "LEFT 0 False True" in done.stdout, done.stdout + done.stderr
 
 

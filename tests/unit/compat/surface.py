@@ -86,10 +86,15 @@ def describe(value: object) -> dict[str, Any]:
     return {"type": kind.__name__} if kind else {}
 
 
+def _annotated(cls: type) -> list[str]:
+    """The annotated names of the class itself. From Python 3.14, its namespace may have no ``__annotations__``."""
+    return list(inspect.get_annotations(cls))
+
+
 def members(cls: type) -> dict[str, Any]:
     """What users reach on a class and its instances: ``attributes``, and ``methods`` with their parameters."""
     own = [base for base in cls.__mro__ if base.__module__.startswith("pytest_k8sha")]
-    names = {name for base in own for name in (*vars(base), *vars(base).get("__annotations__", {}), *_assigned(base))}
+    names = {name for base in own for name in (*vars(base), *_annotated(base), *_assigned(base))}
     attributes, methods = [], {}
     for name in sorted(names - {"model_config"}):
         value = inspect.getattr_static(cls, name, None)
