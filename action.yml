@@ -73,14 +73,18 @@ runs:
         export PATH="$RUNNER_TEMP/k8sha-python/bin:$PATH" PIP_IGNORE_INSTALLED=1
       fi
       pip install --quiet "${PACKAGE:-$GITHUB_ACTION_PATH}" pytest-github-actions-annotate-failures
+  # On arm64, the package leaves it out, because it has no wheel for musl. The linter reports if it is missing.
+  - name: Install the parser of shell scripts
+    if: inputs.lint != '' && runner.arch == 'ARM64'
+    shell: sh
+    run: |
+      pip install --quiet --only-binary :all: tree-sitter || true
   - name: Lint the manifests
     if: inputs.lint != ''
     shell: sh
     env:
       LINT: ${{ inputs.lint }}
     run: |
-      # On arm64, the package leaves out the parser of shell scripts, because it has no wheel for musl.
-      [ "$(uname -m)" != aarch64 ] || pip install --quiet --only-binary :all: tree-sitter || true
       k8sha lint $LINT
   - name: Run the tests
     id: tests

@@ -20,13 +20,16 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core import processes
 from tests.child import LIGHT
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 ROOT = Path(__file__).parents[2]
 ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
 HEADER, TEMPLATE = yaml.safe_load_all((ROOT / "templates" / "pytest-k8sha.yml").read_text())
 JOB = TEMPLATE["pytest-k8sha"]
 
-PROVIDE, INSTALL, LINT, TEST, NIGHTLY, SHOW = (step["run"] for step in ACTION["runs"]["steps"] if "run" in step)
+PROVIDE, INSTALL, _, LINT, TEST, NIGHTLY, SHOW = (step["run"] for step in ACTION["runs"]["steps"] if "run" in step)
 
 RECORDER = """#!/bin/sh
 echo "$(basename "$0") $*" >> "$HOME/calls"

@@ -19,6 +19,9 @@ from pytest_k8sha.disaster_recovery.backup.volumes.file_digests import Entry
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import volumes as restore_volumes
 from pytest_k8sha.systems.csi_snapshots.snapshots import snapshots as judge_snapshots
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -31,6 +31,9 @@ from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, aged
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import stored_dumps
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 DAY = 86400
 DIRECTORY = r"(.*)/toc\.dat"

@@ -11,6 +11,9 @@ import pytest
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.calls import agents
 from pytest_k8sha.faults.calls.agent import iptables
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 
 def test_the_mounted_source_is_all_that_the_proxy_imports(tmp_path):

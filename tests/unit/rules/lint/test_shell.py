@@ -15,6 +15,9 @@ from pytest_k8sha.core import processes
 from pytest_k8sha.rules.lint.containers import backups, shell
 from pytest_k8sha.rules.lint.containers.pods import script_of
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 
 @pytest.mark.parametrize(

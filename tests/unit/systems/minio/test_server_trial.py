@@ -16,6 +16,9 @@ from pytest_k8sha.systems.minio import client
 from pytest_k8sha.systems.minio.bucket import Bucket
 from pytest_k8sha.systems.minio.discovery import api_port, server_container
 from pytest_k8sha.systems.minio.layout import Layout
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 if TYPE_CHECKING:
     from pathlib import Path

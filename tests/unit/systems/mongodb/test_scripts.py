@@ -16,6 +16,9 @@ from pytest_k8sha.disaster_recovery.databases.engine import Login
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.mongodb import transports
 from pytest_k8sha.systems.mongodb.dumps import SCRIPTS
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 MAGIC, TERMINATOR = bytes.fromhex("6de29981"), bytes.fromhex("ffffffff")
 

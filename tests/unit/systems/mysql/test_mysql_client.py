@@ -14,6 +14,9 @@ from pytest_k8sha.disaster_recovery.databases.engine import Login
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.mysql.client import CONNECT, MysqlClient
 from pytest_k8sha.systems.mysql.dumps import INSPECT
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 
 class Output:

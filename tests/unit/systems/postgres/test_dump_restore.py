@@ -13,6 +13,9 @@ from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPL
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
 from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.transactions import LONGEST_TRANSACTION, WRAPAROUND, Transactions
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 
 @pytest.mark.parametrize(

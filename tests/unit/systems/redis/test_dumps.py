@@ -10,6 +10,9 @@ import pytest
 from pytest_k8sha.core import processes
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.systems.redis import dumps
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 BODY = b"\xfa\x05ctime\xc2" + (1_790_000_000).to_bytes(4, "little") + b"\xfe\x00\x00\x03key\x05value\xff" + bytes(8)
 RDB = b"REDIS0010" + BODY

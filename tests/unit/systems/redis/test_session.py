@@ -16,6 +16,9 @@ from pytest_k8sha.faults.probes.writes import Record
 from pytest_k8sha.systems.redis.client import LOGIN, parse_reply, password_sources
 from pytest_k8sha.systems.redis.database import DATABASE_ENGINES, RedisDatabase, down_after
 from pytest_k8sha.systems.redis.session import RedisSession, Shard
+from tests.platforms import linux_scripts
+
+pytestmark = linux_scripts
 
 PRIMARY = "role:master\nmaster_replid:r1\nslave0:ip=10.0.0.2,state=online\nslave1:ip=10.0.0.3,state=wait_bgsave"
 REPLICA = "role:slave\nmaster_replid:r1\nmaster_host:carts-0\nmaster_port:6379\n"
