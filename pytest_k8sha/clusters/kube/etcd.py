@@ -274,8 +274,13 @@ class Etcd:
         with self._transport_errors(member, "POST", path):
             while batch := [f"{head}{len(text)}\r\n\r\n{text}" for text in itertools.islice(contents, _PIPELINED)]:
                 connection.send("".join(batch).encode())
-                stream = _Responses(connection.sock.makefile("rb", buffering=0))
-                for status, content in [stream.read_response() for _ in batch]:
+
+                # The socket is not closed as long as a file of it is open.
+                with connection.sock.makefile("rb", buffering=0) as file:
+                    stream = _Responses(file)
+                    responses = [stream.read_response() for _ in batch]
+
+                for status, content in responses:
                     _accepted(path, status, content)
 
     def _admit_change(self, path: str) -> None:
@@ -339,9 +344,9 @@ class _Responses(io.BufferedReader):
     """Stands in for the socket of several responses, so that they share one buffer."""
 
     def read_response(self) -> tuple[int, bytes]:
-        response = http.client.HTTPResponse(cast("socket.socket", self))
-        response.begin()
-        return response.status, response.read()
+        with http.client.HTTPResponse(cast("socket.socket", self)) as response:
+            response.begin()
+            return response.status, response.read()
 
     def makefile(self, _mode: str) -> Self:
         return self

@@ -7,6 +7,7 @@ import re
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
+import psutil
 import pytest
 
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
@@ -53,6 +54,16 @@ def test_a_rejected_write_among_accepted_ones_is_raised(tmp_path):
 def test_a_write_without_a_response_is_raised(tmp_path):
     with pytest.raises(TransportError):
         write(tmp_path, [OK, OK])
+
+
+def test_the_socket_is_closed_after_an_error(tmp_path):
+    """The error refers to the frames of the write, so its socket must not wait for them to be collected."""
+    before = psutil.Process().num_fds()
+    with pytest.raises(ApiError) as raised:
+        write(tmp_path, [OK, FULL, OK])
+
+    assert raised.value.__traceback__
+    assert psutil.Process().num_fds() <= before
 
 
 def test_nothing_is_written_below_the_impact_disrupt(tmp_path):
