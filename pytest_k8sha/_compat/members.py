@@ -56,6 +56,12 @@ MEMBERS = {
     "systems.haproxy.arbiter": {"Arbiter.hear": "record_health", "Arbiter.heir": "next_leader"},
     "systems.postgres.database": {"Postgres.led": "await_leader", "Postgres.way_back": "drop_tables_undo"},
     "suites.tenancy.fairness": {"Sample.told": "is_conclusive"},
+    "rules.judge": {
+        "Judge.ok": "passed",
+        "Judge.bad": "failed",
+        "Judge.unsure": "inconclusive",
+        "Judge.skip": "skipped",
+    },
     "rules.tenancy.access": {"Pair.everybodys": "granted_to_everybody"},
     "rules.tenancy.network.connectivity_matrix": {"Table.saw": "result_of"},
     "rules.tenancy.network.tenant_connections": {"TenantConnections.__init__": ":tenant_connections"},

@@ -44,12 +44,12 @@ def verify(context: Context, step: Step, references: list[str]) -> Outcome:
         if verdict in {Verdict.PASSED, Verdict.FAILED}:
             judge.that(verdict == Verdict.PASSED, name, seen=reason, code="test-failed")
         else:
-            judge.unsure(name, f"{verdict}: {reason}")
+            judge.inconclusive(name, f"{verdict}: {reason}")
     if not finished:
-        judge.unsure("pytest", f"it did not end within {text_of(step.timeout)}")
+        judge.inconclusive("pytest", f"it did not end within {text_of(step.timeout)}")
     elif child.code:
         output = context.recorder.redactor.text(log.read_text(errors="replace")).strip()[-400:]
-        judge.unsure("pytest", f"it ended with exit code {child.code}: {output}")
+        judge.inconclusive("pytest", f"it ended with exit code {child.code}: {output}")
     verdict, reason = judge.conclude()
     count = len(judge.findings)
     summary = f"{count} of {count} tests passed" if verdict is Verdict.PASSED else reason

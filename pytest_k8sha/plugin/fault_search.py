@@ -158,7 +158,7 @@ def _conclude(case: Case, findings: Findings, effort: str) -> None:
     for problem in problems:
         remedy, command = REMEDIES[problem.kind], replay(problem.run.faults)
         subject = str(problem.run.faults[-1].dependency)
-        case.judge.bad(subject, seen=problem.text, code=problem.kind, remedy=f"{remedy}; replay: `{command}`")
+        case.judge.failed(subject, seen=problem.text, code=problem.kind, remedy=f"{remedy}; replay: `{command}`")
         lines += [f"- {problem.text}", f"    remedy: {remedy}", f"    replay: {command}"]
     if problems:
         case.explained, count = True, "one problem" if len(problems) == 1 else f"{len(problems)} problems"

@@ -106,9 +106,9 @@ def judge_denial(judge: Judge, subject: object, error: Exception, by: tuple[str,
     """Passes the subject if one of ``by`` denied the request. Any other error is inconclusive."""
     denial = attribute(error)
     if denial and denial.by in by:
-        judge.ok(subject, f"denied by {denial}")
+        judge.passed(subject, f"denied by {denial}")
     else:
-        judge.unsure(subject, f"an error is not a denial: {error}")
+        judge.inconclusive(subject, f"an error is not a denial: {error}")
 
 
 @contextmanager
@@ -131,7 +131,7 @@ def expect_denied(
     After such a denial the subject passes. After a success it fails, with ``allowed`` (or its return value) as the
     observation. Any other error, such as a 404, a 500, a time-out or a denial by another plugin, is
     inconclusive, since it says nothing about ``by``. ``name``, ``code``, ``about`` and ``related`` are as for
-    `Judge.bad`.
+    `Judge.failed`.
     """
     deniers = (by,) if isinstance(by, str) else by
     objects: Details = {"about": about, "related": related}
@@ -140,15 +140,15 @@ def expect_denied(
     except (RequestError, EnvironmentFailure) as error:  # the latter: the login failed, and nothing was sent
         denial = attribute(error)
         if denial and denial.by in deniers and naming in denial.name:
-            judge.ok(subject, f"denied by {denial}", **objects)
+            judge.passed(subject, f"denied by {denial}", **objects)
         elif denial:
             reason = f"denied by {denial}, not by {' or '.join(deniers)} {naming}: {denial.message}"
-            judge.unsure(subject, reason, **objects)
+            judge.inconclusive(subject, reason, **objects)
         else:
-            judge.unsure(subject, f"an error is not a denial: {error}", **objects)
+            judge.inconclusive(subject, f"an error is not a denial: {error}", **objects)
     else:
         observation = allowed if isinstance(allowed, str) else allowed()
         observation = observation or f"the request succeeded; {' or '.join(deniers)} should have denied it"
-        judge.bad(
+        judge.failed(
             subject, seen=observation, rule=rule, remedy=remedy, name=name, code=code, about=about, related=related
         )

@@ -76,23 +76,27 @@ class Judge:
                 )
             self.findings.append(finding)
 
-    def ok(self, subject: object, seen: str = "", **details: Unpack[Details]) -> None:
+    def passed(self, subject: object, seen: str = "", **details: Unpack[Details]) -> None:
         """Records that the subject complies with the rule."""
         self.add([Finding.passed(subject, seen, **details)])
 
-    def bad(self, subject: object, *, seen: str, **details: Unpack[Details]) -> None:
+    def failed(self, subject: object, seen: str, **details: Unpack[Details]) -> None:
         """Records a violation. See `Finding` for the arguments."""
         self.add([Finding.failed(subject, seen, **details)])
 
-    def unsure(self, subject: object, seen: str, **details: Unpack[Details]) -> None:
+    def inconclusive(self, subject: object, seen: str, **details: Unpack[Details]) -> None:
         """Records an inconclusive result for the subject; ``seen`` gives the reason."""
         self.add([Finding.inconclusive(subject, seen, **details)])
 
-    def skip(self, subject: object, reason: str, **details: Unpack[Details]) -> None:
+    def skipped(self, subject: object, reason: str, **details: Unpack[Details]) -> None:
         """Records a skipped subject. It does not affect the verdict; the terminal and the report list it."""
         self.add([Finding.skipped(subject, reason, **details)])
 
-    def that(self, condition: bool, subject: object, *, seen: str, **details: Unpack[Details]) -> bool:  # noqa: FBT001
+    def not_applicable(self, subject: object, reason: str, **details: Unpack[Details]) -> None:
+        """Records that the rule does not apply to the subject. Unlike `skipped`, this closes its earlier findings."""
+        self.add([Finding.not_applicable(subject, reason, **details)])
+
+    def that(self, condition: bool, subject: object, seen: str, **details: Unpack[Details]) -> bool:  # noqa: FBT001
         """Records a passed finding if ``condition`` is true, and a violation otherwise. Returns ``condition``."""
         self.add([Finding.that(condition, subject, seen, **details)])
         return condition
@@ -101,7 +105,7 @@ class Judge:
         """Records a positive control. If it fails, the check is inconclusive. ``what`` describes what must work."""
         if not condition:
             reason = f"{what}: this should have worked and did not, so nothing is proved"
-            self.unsure(CONTROL, f"{reason}; remedy: {remedy}" if remedy else reason)
+            self.inconclusive(CONTROL, f"{reason}; remedy: {remedy}" if remedy else reason)
         return condition
 
     def measure(
@@ -150,9 +154,9 @@ class Judge:
         if error is not None:
             name = "" if isinstance(error, K8shaError) else f"{type(error).__name__}: "
             return Verdict.INCONCLUSIVE, f"{name}{error}"
-        unsure = next((f for f in self.findings if f.verdict is Verdict.INCONCLUSIVE), None)
-        if unsure:
-            return Verdict.INCONCLUSIVE, f"{unsure.subject}: {unsure.seen}"
+        for finding in self.findings:
+            if finding.is_inconclusive:
+                return Verdict.INCONCLUSIVE, f"{finding.subject}: {finding.seen}"
         if not count[Verdict.PASSED]:
             if count[Verdict.NOT_EVALUATED]:
                 return Verdict.NOT_EVALUATED, f"every subject was skipped: {skipped_subjects(self.findings)}"

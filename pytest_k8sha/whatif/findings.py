@@ -85,7 +85,7 @@ def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str]
             groups[problem[:3]].append(problem)
         for blocker in (blocker for blocker in outcome.blockers if is_selected(blocker.subject)):
             if blocker.handled:
-                judge.skip(blocker.subject, blocker.condition, code=blocker.cause.code, related=blocker.related)
+                judge.skipped(blocker.subject, blocker.condition, code=blocker.cause.code, related=blocker.related)
             elif blocker.refused[0]:
                 rows.append(_blocker_row(outcome, blocker))
     for (subject, verdict, code), problems in groups.items():
@@ -94,16 +94,16 @@ def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str]
         text = _observation(subject, first.sentence) + worst_of
         if verdict is Verdict.FAILED:
             remedy, owner = first.remedy or REMEDIES.get(code, ""), judge.within(_namespace(subject))
-            owner.bad(subject, seen=text, code=code, remedy=remedy, related=first.related, field=first.field)
+            owner.failed(subject, seen=text, code=code, remedy=remedy, related=first.related, field=first.field)
         else:
-            judge.unsure(subject, text, code=code, related=first.related)
+            judge.inconclusive(subject, text, code=code, related=first.related)
     worst = {e.workload: (o, e) for o, e in sorted(effects, key=lambda pair: (-pair[1].after, -pair[1].lowest))}
     for workload in sorted({*filter(is_selected, workloads)} - {subject for subject, _, _ in groups}):
         text = _observation(workload, verdicts.describe(*worst[workload])) if workload in worst else "it loses no pod"
         if risks := [outcome for outcome in outcomes if workload in outcome.other_victims]:
             _report_preemption_risk(judge, workload, risks)
         else:
-            judge.ok(workload, text)
+            judge.passed(workload, text)
     judge.table("whatif", rows)
     judge.table("whatif scenarios", scenarios)
 
@@ -112,7 +112,7 @@ def _report_preemption_risk(judge: Judge, workload: str, outcomes: Sequence[Outc
     remaining, ready, setting = min((*o.other_victims[workload], verdicts.setting(o.scenario)) for o in outcomes)
     reason = "the scheduler preempts pods, and may choose other victims than on the copy"
     text = _observation(workload, f"{setting}, it may keep only {remaining} of {ready} ready pods: {reason}")
-    (judge.ok if 2 * remaining > ready else judge.unsure)(workload, text)
+    (judge.passed if 2 * remaining > ready else judge.inconclusive)(workload, text)
 
 
 def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[_Problem]:

@@ -179,7 +179,7 @@ def _run(workshop: Workshop, mutant: Mutant, neighbour: Tenant, engine: Engine) 
             for check, judge in judges.items():
                 error = _judged(check, judge, cluster, [tenant, neighbour])
                 if error:
-                    judge.unsure("the check", str(error))
+                    judge.inconclusive("the check", str(error))
         return Outcome(judges, tenant.name)
     finally:
         workshop.close([tenant])

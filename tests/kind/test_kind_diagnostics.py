@@ -56,7 +56,7 @@ def test_logs_without_secrets(
     eventually(restarted, what="the container has failed and was started again", timeout=90)
     monkeypatch.setattr(diagnostics, "BUDGET", 60.0)  # the log comes last, and a busy machine is slow to get there
     judge = Judge(rule="it runs")
-    judge.bad("pod talker", seen="it fails")
+    judge.failed("pod talker", seen="it fails")
     found = diagnostics.collect(kind_cluster, [space], findings=judge.findings)
     logs = "\n".join(found.data[f"logs of {space}"])
     assert "talker/main" in logs

@@ -81,10 +81,10 @@ def test_only_an_observing_test_passes_the_ceiling(real: Inner, local_cluster: K
     """The look at the fleet lets a test see clusters that it may not touch; it gives no right to touch them."""
     real.write("""
 @check("TST-FLT-001", "t", severity="low", impact="observe")
-def test_looks(fleet_overview, judge): judge.ok("x")
+def test_looks(fleet_overview, judge): judge.passed("x")
 
 @check("TST-FLT-002", "t", severity="low", impact="exercise")
-def test_writes(fleet_overview, judge): judge.ok("x")
+def test_writes(fleet_overview, judge): judge.passed("x")
 """)
     real.run(contexts(real, local_cluster)[0])
     assert real.results()["TST-FLT-001"]["verdict"] == "passed"

@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 EARLY = """
 @check("TST-EAR-001", "holds", severity="low", impact="observe")
-def test_first(judge): judge.ok("a")
+def test_first(judge): judge.passed("a")
 
 def test_ordinary(): assert False
 
 @check("TST-EAR-002", "does not hold", severity="low", impact="observe")
-def test_last(judge): judge.bad("b", seen="open")
+def test_last(judge): judge.failed("b", seen="open")
 """
 
 
@@ -57,7 +57,7 @@ RETRIED = """
 tries = []
 
 @check("TST-RUN-001", "always fails", severity="low", impact="observe")
-def test_always(judge): judge.bad("a", seen="open")
+def test_always(judge): judge.failed("a", seen="open")
 
 @check("TST-RUN-002", "fails at first", severity="low", impact="observe")
 def test_at_first(judge):
@@ -67,7 +67,7 @@ def test_at_first(judge):
 @check("TST-RUN-003", "cannot be judged at first", severity="low", impact="observe")
 def test_late(judge):
     tries.append(1)
-    judge.unsure("c", "no answer") if len(tries) < 4 else judge.ok("c")
+    judge.inconclusive("c", "no answer") if len(tries) < 4 else judge.passed("c")
 """
 
 
@@ -89,10 +89,10 @@ def test_no_retry_hides_a_failure(inner: Inner) -> None:
 
 LONG = """
 @check("TST-DSK-001", "holds", severity="low", impact="observe")
-def test_short(judge): judge.ok("a")
+def test_short(judge): judge.passed("a")
 
 @check("TST-DSK-002", "does not hold", severity="low", impact="observe")
-def test_long(judge): judge.bad("b", seen="open")
+def test_long(judge): judge.failed("b", seen="open")
 """
 
 
@@ -127,7 +127,7 @@ def absent(): raise NotEvaluated("there is no such feature here", remedy="get on
 def test_does_not_apply(judge): raise NotEvaluated("there is no such feature here", remedy="get one")
 
 @check("TST-PDB-002", "its ground is not there", severity="low", impact="observe")
-def test_has_no_ground(judge, absent): judge.ok("a")
+def test_has_no_ground(judge, absent): judge.passed("a")
 
 @check("TST-PDB-003", "breaks", severity="low", impact="observe")
 def test_breaks(judge): raise ValueError("a bug")

@@ -100,7 +100,7 @@ os.waitpid(program, 0)
 
 TESTS = """
 @check("TST-PRO-001", "t", severity="low", impact="observe")
-def test_check(judge, cluster): judge.ok("x")
+def test_check(judge, cluster): judge.passed("x")
 
 def test_ordinary(cluster): pass
 

@@ -67,7 +67,7 @@ def test_diagnosed(judge, cluster, namespace, apply, diagnostics):
                     "env": [{"name": "PASSWORD", "value": "hunter2-hunter2"}]}]}})
     apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "stringData": {"key": "hunter2-hunter2"}})
     assert any("stuck Pending" in line for line in diagnostics()[f"pods of {namespace}"])
-    judge.bad("pod stuck", seen="it is pending")
+    judge.failed("pod stuck", seen="it is pending")
 """
 
 OBJECTS = """
@@ -216,7 +216,7 @@ def test_apply_refused(real: Inner) -> None:
     (real.pytester.path / "fleet.yaml").write_text("clusters:\n  local: {provider: local, apply: [bad.yaml]}\n")
     real.write("""
 @check("TST-REA-003", "t", severity="high", impact="observe")
-def test_a(judge, cluster): judge.ok("x")
+def test_a(judge, cluster): judge.passed("x")
 """)
     real.run("--k8sha-fleet=fleet.yaml")
     (line,) = real.lines("cluster")
@@ -331,7 +331,7 @@ def test_context_is_read_only(real: Inner, local_cluster: KeptCluster) -> None:
 def test_reads(cluster): assert cluster.snapshot.list("v1", "Node")
 def test_writes(namespace): pass
 @check("TST-REA-004", "t", severity="high", impact="exercise")
-def test_impact(judge, cluster): judge.ok("x")
+def test_impact(judge, cluster): judge.passed("x")
 def test_tenants(tenants): pass
 """)
     order = f"--k8sha-cluster=prod=context:local,kubeconfig={local_cluster.kubeconfig}"

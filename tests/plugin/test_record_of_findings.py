@@ -11,11 +11,11 @@ if TYPE_CHECKING:
 BODY = """
 @check("OWN-AAA-001", "a", severity="low", impact="observe")
 def test_whole(judge):
-    judge.bad("Deployment shop/web", seen="has no budget")
+    judge.failed("Deployment shop/web", seen="has no budget")
 
 @check("OWN-AAA-002", "b", severity="low", impact="observe")
 def test_cut_short(judge):
-    judge.bad("Deployment shop/web", seen="has no budget")
+    judge.failed("Deployment shop/web", seen="has no budget")
     raise Inconclusive("the API server was gone")
 
 def test_plain():

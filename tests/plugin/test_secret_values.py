@@ -44,7 +44,7 @@ def test_official_client(cluster):
 
 @check("APP-SEC-001", "a check", severity="low", impact="observe")
 def test_finding(cluster, judge):
-    judge.bad("Secret default/verdict", seen=value(cluster, "finding") + " " + value(cluster, "verdict"))
+    judge.failed("Secret default/verdict", seen=value(cluster, "finding") + " " + value(cluster, "verdict"))
 """
 
 VALUES = {

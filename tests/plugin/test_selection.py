@@ -82,10 +82,10 @@ def test_fleet_file(inner: Inner) -> None:
 
 NOT_EVALUATED = """
 @check("TST-SEL-001", "t", severity="low", impact="observe", clusters=2)
-def test_two(judge, fleet): judge.ok("x")
+def test_two(judge, fleet): judge.passed("x")
 
 @check("TST-SEL-002", "t", severity="low", impact="disrupt")
-def test_disrupts(judge, cluster): judge.ok("x")
+def test_disrupts(judge, cluster): judge.passed("x")
 
 @pytest.mark.k8sha_impact("disrupt")
 def test_ordinary(cluster): pass

@@ -44,14 +44,14 @@ from suites.availability.conftest import _named_namespaces, namespaces
 def test_read(cluster, judge):
     cluster.snapshot.forget()
     cluster.snapshot.list("apps/v1", "Deployment")
-    judge.ok("Deployment RED/api")
-    judge.bad("Deployment BLUE/etl", seen="broken")
-    judge.bad("Deployment MIXED/guest", seen="broken")
+    judge.passed("Deployment RED/api")
+    judge.failed("Deployment BLUE/etl", seen="broken")
+    judge.failed("Deployment MIXED/guest", seen="broken")
 
 @check("AVL-OWN-002", "Disrupts", severity="high", impact="disrupt", why="w", remedy="r")
 def test_disrupt(cluster, namespaces, judge):
     for name in namespaces:
-        judge.ok(f"Namespace {name}")
+        judge.passed(f"Namespace {name}")
 """
 
 

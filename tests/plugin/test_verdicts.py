@@ -14,26 +14,26 @@ FOUR = """
 @check("TST-VER-001", "things hold", severity="high", impact="observe", why="why one", remedy="mend it",
        controls=["SOC2:CC6.1"])
 def test_passed(judge):
-    judge.ok("thing a", "held")
+    judge.passed("thing a", "held")
     judge.measure("time", 1.5, "s", lo=1.0, hi=2.0)
 
 @check("TST-VER-002", "secrets stay", severity="critical", impact="observe", why="it leaks",
        remedy="take the right away", controls=["SOC2:CC6.1", "PCI-4:7.2"])
 def test_failed(judge):
-    judge.ok("secret a", "denied")
-    judge.bad("secret b", seen="the developer could list it")
-    judge.bad("secret <script>", seen="the developer could get it", rule="own rule", remedy="own remedy")
+    judge.passed("secret a", "denied")
+    judge.failed("secret b", seen="the developer could list it")
+    judge.failed("secret <script>", seen="the developer could get it", rule="own rule", remedy="own remedy")
 
 @check("TST-VER-003", "an open question", severity="low", impact="observe")
 def test_inconclusive(judge):
-    judge.unsure("thing c", "the server answered 500")
+    judge.inconclusive("thing c", "the server answered 500")
 
 @check("TST-VER-004", "does not apply", severity="low", impact="observe")
 def test_not_evaluated(judge):
     raise NotEvaluated("there is no such feature here")
 
 def test_ordinary(judge):
-    judge.ok("x")
+    judge.passed("x")
 """
 
 
@@ -113,7 +113,7 @@ def test_setup_error(judge, broken): pass
 def test_setup_assert(judge, asserts): pass
 
 @check("TST-END-003", "t", severity="low", impact="observe")
-def test_teardown_error(judge, untidy): judge.ok("x")
+def test_teardown_error(judge, untidy): judge.passed("x")
 
 @check("TST-END-004", "t", severity="low", impact="observe")
 def test_assertion(judge):
@@ -125,12 +125,12 @@ def test_nothing(): pass
 
 @check("TST-END-006", "t", severity="low", impact="observe")
 def test_crash(judge):
-    judge.ok("x")
+    judge.passed("x")
     raise KeyError("a bug")
 
 @check("TST-END-007", "t", severity="low", impact="observe")
 def test_bad_then_crash(judge):
-    judge.bad("y", seen="broken")
+    judge.failed("y", seen="broken")
     raise KeyError("a bug")
 
 @check("TST-END-008", "t", severity="low", impact="observe")
@@ -141,7 +141,7 @@ def test_fail(judge): pytest.fail("on purpose")
 
 @check("TST-END-010", "t", severity="low", impact="observe")
 def test_control(judge):
-    judge.ok("x")
+    judge.passed("x")
     judge.control(False, "the owner reads the secret")
 
 @check("TST-END-011", "t", severity="low", impact="observe")

@@ -10,7 +10,7 @@ def test_waits(eventually, judge, monkeypatch):
     monkeypatch.setattr("pytest_k8sha.plugin.waits.DISPLAY_DELAY", 0.0)
     answers = iter([False, False, True])
     eventually(lambda: next(answers), what="the third answer", interval=0.01, timeout=30)
-    judge.ok("subject")
+    judge.passed("subject")
 """
 
 

@@ -44,6 +44,6 @@ def test_every_call_that_can_fail_passes_a_code() -> None:
 
 def test_a_missing_or_malformed_code_is_reported() -> None:
     """The first three calls can fail; the others cannot, or have a code."""
-    calls = ["judge.bad(s)", "Finding.failed(s, t)", "judge.that(a, s, code='No replica')"]
-    calls += ["Finding.skipped(s, t)", "Finding.passed(s)", "judge.bad(s, code='missing-request:cpu')"]
+    calls = ["judge.failed(s)", "Finding.failed(s, t)", "judge.that(a, s, code='No replica')"]
+    calls += ["Finding.skipped(s, t)", "Finding.passed(s)", "judge.failed(s, code='missing-request:cpu')"]
     assert [problem.partition(":")[0] for problem in problems("\n".join(calls))] == ["1", "2", "3"]

@@ -20,10 +20,12 @@ def mutant(*findings, **fields):
 @pytest.fixture
 def judges():
     first, second = Judge(), Judge()
-    first.bad("container web of Pod n-1/web", seen="it requests 0 CPUs", name="Pod n-1/web", code="no-request:web:cpu")
-    first.bad("Service n-1/web", seen="port 81 is closed", code="closed:ports[81]")
-    first.ok("Service n-1/cart", "port 80 is open")
-    second.bad("Service n-1/web", seen="it is slow", code="slow")
+    first.failed(
+        "container web of Pod n-1/web", seen="it requests 0 CPUs", name="Pod n-1/web", code="no-request:web:cpu"
+    )
+    first.failed("Service n-1/web", seen="port 81 is closed", code="closed:ports[81]")
+    first.passed("Service n-1/cart", "port 80 is open")
+    second.failed("Service n-1/web", seen="it is slow", code="slow")
     return {FIRST: first, SECOND: second}
 
 
@@ -53,15 +55,15 @@ def test_one_failed_finding_of_the_check_must_match_every_key(judges, expected, 
 def test_each_check_must_fail_even_without_expected_findings(judges):
     assert not detection.mismatch(mutant(), judges)
     judges[SECOND] = Judge()
-    judges[SECOND].unsure("Service n-1/web", "no response")
+    judges[SECOND].inconclusive("Service n-1/web", "no response")
     assert "no response" in detection.mismatch(mutant(), judges)
     assert not detection.mismatch(detection.only(mutant({"check": SECOND, "code": "slow"}), FIRST), judges)
 
 
 def test_a_failure_lists_the_check_object_and_code_of_the_findings(judges):
     for number in range(2 * detection.LISTED):
-        judges[SECOND].bad(f"Service n-1/{number}", seen="it is slow", code="slow")
-    judges[SECOND].bad("Service n-1/last", seen="it is down", code="down")
+        judges[SECOND].failed(f"Service n-1/{number}", seen="it is slow", code="slow")
+    judges[SECOND].failed("Service n-1/last", seen="it is down", code="down")
     with pytest.raises(AssertionError) as caught:
         detection.assert_detected(mutant({"code": "other"}), judges)
     assert str((FIRST, "Pod n-1/web", "no-request:web:cpu")) in str(caught.value)
@@ -92,5 +94,5 @@ def test_a_finding_of_a_check_that_the_mutant_does_not_name_is_rejected():
 @pytest.mark.parametrize(("subject", "is_met"), [("Node a", False), (ObjectRef("Node", "a"), True)])
 def test_a_failed_finding_of_a_bundled_check_needs_an_object(subject, is_met):
     judge = Judge()
-    judge.bad(subject, seen="it is not ready", code="not-ready")
+    judge.failed(subject, seen="it is not ready", code="not-ready")
     assert (detection.mismatch(mutant(checks=["AVL-WRK-001"]), {"AVL-WRK-001": judge}) == "") is is_met

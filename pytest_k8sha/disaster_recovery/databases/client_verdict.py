@@ -37,7 +37,7 @@ _ANOMALIES = {
 def judge_endpoints(judge: Judge, case: Case, name: str, inject: Interval, limit: float) -> str:
     """Returns the outage of each endpoint, for the report's table."""
     for endpoint, (problem, is_named) in case.writing.unusable.items():
-        (judge.unsure if is_named else judge.skip)(f"{name}: writes through {endpoint}", problem)
+        (judge.inconclusive if is_named else judge.skipped)(f"{name}: writes through {endpoint}", problem)
     outages = {
         client.endpoint.name: _judge_endpoint(judge, case, name, client, inject, limit)
         for client in case.writing.clients
@@ -49,12 +49,12 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
     endpoint = client.endpoint
     subject = f"{name}: no writes through {endpoint.name}"
     if not case.clients_can_write:
-        judge.skip(subject, "no member that the client could reach accepted writes during the fault")
+        judge.skipped(subject, "no member that the client could reach accepted writes during the fault")
         return ""
     is_down = endpoint.name in case.endpoints_down
     outage = None if is_down else case.writing.halt(inject.lo, [case.writing.writes_of(client)])
     if (outage is None or outage.hi > limit) and client.was_restarted():
-        judge.unsure(subject, f"the client ran in the container of {client.pod}, which was restarted")
+        judge.inconclusive(subject, f"the client ran in the container of {client.pod}, which was restarted")
         return ""
     remedy = _SENTINEL_REMEDY if endpoint.monitored else case.service_remedy or _SERVICE_REMEDY
     if client.stays_on_replica:
@@ -66,7 +66,7 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
         observation += "; the client stayed connected to a replica" * client.stays_on_replica + f": {client.error}"
         code = "connected-to-replica" if client.stays_on_replica else "endpoint-not-resumed"
         rule = "applications can write again within the objective"
-        judge.bad(subject, seen=observation, rule=rule, remedy=remedy, code=code)
+        judge.failed(subject, seen=observation, rule=rule, remedy=remedy, code=code)
         return f"more than {limit:g}"
     thresholds.within(judge, subject, outage, limit, remedy, outage=True)
     return str(outage)
@@ -79,7 +79,7 @@ def judge_reads(judge: Judge, case: Case, name: str) -> str:
     if not case.writing.reader:
         return ""
     if not case.writing.reader.reads:
-        judge.unsure(f"{name}: reads", f"no read from {case.writing.leader} succeeded")
+        judge.inconclusive(f"{name}: reads", f"no read from {case.writing.leader} succeeded")
         return ""
     reads: dict[Anomaly, list[Read]] = {kind: [] for kind in Anomaly}
     for history in histories:
@@ -98,5 +98,5 @@ def judge_reads(judge: Judge, case: Case, name: str) -> str:
             remedy = _READ_REMEDY if kind is Anomaly.STALE_READ else case.remedies.data_loss
             judge.that(not clients, subject, seen=observation, rule=rule, remedy=remedy, name=name, code=str(kind))
         else:
-            judge.ok(subject, f"{observation}; the set-up does not promise to prevent them")
+            judge.passed(subject, f"{observation}; the set-up does not promise to prevent them")
     return "; ".join(f"{len(reads[kind])} {kind}" for kind in _ANOMALIES if reads[kind]) or f"0 in {total} reads"

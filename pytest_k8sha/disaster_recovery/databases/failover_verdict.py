@@ -35,7 +35,7 @@ def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
     outages = judge_endpoints(judge, case, _subject(case), case.inject, threshold.within)
     row["outage for applications (s)"] = outages or UNKNOWN
     if case.problem:
-        judge.unsure(f"{_subject(case)}: whole again", case.problem)
+        judge.inconclusive(f"{_subject(case)}: whole again", case.problem)
     row["two primaries (s)"] = _judge_split_brain(judge, case)
     row["lost writes"] = _judge_loss(judge, case, case.inject)
     row["anomalies in reads"] = judge_reads(judge, case, _subject(case)) or UNKNOWN
@@ -52,11 +52,11 @@ def _subject(case: Case) -> str:
 def _judge_without_fault(judge: Judge, case: Case) -> None:
     if isinstance(case.error, Blocked):
         remedy = "allow the eviction of one member at a time, and spread the members over nodes"
-        judge.bad(case, seen=case.problem, rule="its node can be drained", remedy=remedy, code="drain-blocked")
+        judge.failed(case, seen=case.problem, rule="its node can be drained", remedy=remedy, code="drain-blocked")
     elif isinstance(case.error, NotEvaluated):
-        judge.skip(_subject(case), case.problem)
+        judge.skipped(_subject(case), case.problem)
     else:
-        judge.unsure(_subject(case), case.problem or "its leader was not stopped")
+        judge.inconclusive(_subject(case), case.problem or "its leader was not stopped")
 
 
 def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialThreshold) -> str:
@@ -64,7 +64,7 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
     if case.resumed is None:
         description = f"{case.what}, and no member accepted a write within {threshold.within:g} s{_setting(case)}"
         rule = f"writes are accepted again within {threshold.within:g} s ({threshold.source})"
-        judge.bad(subject, seen=description, rule=rule, remedy=case.remedies.outage, code="writes-not-resumed")
+        judge.failed(subject, seen=description, rule=rule, remedy=case.remedies.outage, code="writes-not-resumed")
         return f"more than {threshold.within:g}"
     observation = f"{case.what}, and {case.resumed.member} accepted writes"
     if case.action in faults.PARTITIONS and case.resumed.member == case.writing.leader and case.effective:
@@ -72,9 +72,9 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
         cut_off = case.action != faults.FROM_API and case.replication and case.replication.replaced_if_partitioned
         if cut_off or case.failover_problem:
             reason = case.failover_problem or "one should have; check that a quorum remains without the primary's pod"
-            judge.unsure(subject, f"{observation}, so the trial does not show that a failover is safe: {reason}")
+            judge.inconclusive(subject, f"{observation}, so the trial does not show that a failover is safe: {reason}")
             return UNKNOWN
-    judge.ok(subject, observation)
+    judge.passed(subject, observation)
     if (outage := case.writing.halt(inject.lo)) is None:
         return UNKNOWN
     remedy = case.remedies.outage
@@ -106,7 +106,7 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
     try:
         losses = case.writing.lost(inject)
     except K8shaError as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
         return UNKNOWN
     count = sum(len(loss.lost) for loss in losses.values())
     rpo = case.system.rpo if isinstance(case.system, PodDatabase) else 0.0
@@ -123,7 +123,7 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
             verdict, observation = thresholds.verdict(window, rpo), f"{observation}; the lost writes span {window} s"
     judge.measure(f"{name}: writes lost", count, "writes")
     if verdict is Verdict.INCONCLUSIVE:
-        judge.unsure(subject, f"{observation}: the measurement is too coarse to tell")
+        judge.inconclusive(subject, f"{observation}: the measurement is too coarse to tell")
     else:
         rule, remedy = "every acknowledged write is still present and unchanged", case.remedies.data_loss
         code = "data-altered" if altered else "writes-lost"
@@ -153,7 +153,7 @@ def _judge_services(judge: Judge, case: Case) -> None:
             database, lambda: [member for member, status in database.statuses()[0].items() if status.primary]
         )
     except K8shaError as error:
-        judge.unsure(f"{_subject(case)}: Services", str(error))
+        judge.inconclusive(f"{_subject(case)}: Services", str(error))
         return
     rule = "a Service for writes leads to the primary"
     remedy = case.service_remedy or "select the primary by a label that the failover moves, not by the name of a pod"

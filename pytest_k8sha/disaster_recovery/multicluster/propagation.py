@@ -293,7 +293,7 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
     """Checks that each round reached each cluster within the limit, as observed in that cluster."""
     for name in course.strangers:
         description = f"the engine {course.engine} does not manage it"
-        judge.bad(ClusterSubject(name), seen=description, code="cluster-not-registered")
+        judge.failed(ClusterSubject(name), seen=description, code="cluster-not-registered")
     for round_name in rounds:
         for name, arrival in course.rounds[round_name].items():
             cluster = ClusterSubject(name)
@@ -309,13 +309,13 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
                 )
             match arrival.verdict(course.limit):
                 case Verdict.PASSED if round_name == "removal" and not course.rounds["creation"][name].after.bounded:
-                    judge.unsure(subject, "the objects never arrived there, so there was nothing to remove")
+                    judge.inconclusive(subject, "the objects never arrived there, so there was nothing to remove")
                 case Verdict.PASSED:
-                    judge.ok(subject, description)
+                    judge.passed(subject, description)
                 case Verdict.FAILED:
-                    judge.bad(subject, seen=description, name=str(cluster), code=f"propagation-timeout:{round_name}")
+                    judge.failed(subject, seen=description, name=str(cluster), code=f"propagation-timeout:{round_name}")
                 case _:
-                    judge.unsure(subject, arrival.problem or description)
+                    judge.inconclusive(subject, arrival.problem or description)
 
 
 @_check(
@@ -329,7 +329,7 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     """Checks that the clusters are identical except for their overrides, and that those have the declared values."""
     for name in course.clusters:
         if name not in course.objects:
-            judge.unsure(ClusterSubject(name), "the objects never arrived there")
+            judge.inconclusive(ClusterSubject(name), "the objects never arrived there")
     stripped = {name: [_unmarked(obj, course.marks) for obj in objects] for name, objects in course.objects.items()}
     digests = {name: _digest(objects, course.overrides) for name, objects in stripped.items()}
     judge.table("digests", [{"cluster": name, "digest": digest} for name, digest in digests.items()])
@@ -352,7 +352,7 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
 def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
     """Checks that no change was reverted after it arrived."""
     for name, problem in course.unseen.items():
-        judge.unsure(ClusterSubject(name), problem)
+        judge.inconclusive(ClusterSubject(name), problem)
     for name, change in course.undone.items():
         description = change or f"unchanged for {course.steady:g} s"
         judge.that(not change, ClusterSubject(name), seen=description, code="change-reverted")

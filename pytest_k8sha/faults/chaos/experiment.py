@@ -228,7 +228,7 @@ class Experiment:
             with self.running():
                 yield self
         except NotRecovered as error:
-            judge.unsure(ObjectRef.for_name(f"experiment {self.order.name}"), str(error))
+            judge.inconclusive(ObjectRef.for_name(f"experiment {self.order.name}"), str(error))
 
     def hold(self, seconds: float) -> None:
         """Keeps the fault in place for ``seconds``. Raises `Aborted` if the abort condition is true or has no data."""

@@ -104,7 +104,7 @@ class Trial:
             say("waiting for the service to recover")
             timeout = max(experiment.spec.recover_within for experiment in self.orders)
             for error in Measurement([probe]).await_recovery(timeout):
-                judge.unsure(ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error))
+                judge.inconclusive(ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error))
         if probe.faults and probe.objective is not None:
             probe.judge(judge)
         else:  # the timeline is still recorded
@@ -136,7 +136,7 @@ class Trial:
                 judge.table(f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases])
         if judge is not None:
             steady = live.report.phase("steady after").said
-            judge.ok(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
+            judge.passed(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
 
 
 def mark(probe: Probe, report: Report) -> None:
@@ -158,9 +158,9 @@ def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
     if judge is not None:
         for judgement in judgements:
             if judgement.verdict is Verdict.FAILED:
-                judge.unsure(subject, f"it misses its objective even without a fault: {judgement}")
+                judge.inconclusive(subject, f"it misses its objective even without a fault: {judgement}")
         if outage.broken or outage.never_up:
-            judge.unsure(subject, outage.broken or "it never answered")
+            judge.inconclusive(subject, outage.broken or "it never answered")
         judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
     return outage
 

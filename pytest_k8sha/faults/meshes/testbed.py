@@ -47,9 +47,9 @@ def run_trial(cluster: Cluster, judge: Judge, limit: float, trial: Callable[[Tes
         try:
             trial(Testbed(mesh, MeshService(cluster, nonce("k8sha-mesh")), limit), judge)
         except NotEvaluated as reason:
-            judge.skip(mesh.name, str(reason))
+            judge.skipped(mesh.name, str(reason))
         except K8shaError as error:
-            judge.unsure(ObjectRef.for_name(mesh.name), str(error))
+            judge.inconclusive(ObjectRef.for_name(mesh.name), str(error))
 
 
 def settle(observe: Callable[[], T], accept: Callable[[T], bool], limit: float) -> T:

@@ -225,7 +225,7 @@ class Probe:
 
     def judge(self, judge: Judge, subject: object = "", *, name: str = "", about: object = None) -> None:
         """Reports the findings and measurements for the probe's objective, and the timeline. ``subject``, ``name`` and
-        ``about`` are as for `Judge.bad`; the subject defaults to the target.
+        ``about`` are as for `Judge.failed`; the subject defaults to the target.
 
         Raises `UsageError` if the probe has no objective.
         """

@@ -52,12 +52,12 @@ class MeasuredDuration:
         passes if the upper bound meets it, and is otherwise inconclusive."""
         verdict = self.clause.judge(self.lasted)
         if verdict is Verdict.PASSED:
-            judge.ok(self.subject, seen)
+            judge.passed(self.subject, seen)
         elif verdict is Verdict.FAILED:
-            judge.bad(self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code)
+            judge.failed(self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code)
         else:
             reason = f"{seen}: the objective of {self.goal:g} s lies between the bounds"
-            judge.unsure(self.subject, reason)
+            judge.inconclusive(self.subject, reason)
         if self.lasted.bounded:
             lo, hi = round(self.lasted.lo, 2), round(self.lasted.hi, 2)
             judge.measure(self.measure, hi, "s", lo, hi)
@@ -66,7 +66,7 @@ class MeasuredDuration:
 
     def missed(self, judge: Judge, *, seen: str, rule: str, remedy: str = "", name: str = "", code: str = "") -> None:
         """Reports a failure before the time limit has passed. ``seen`` says why the objective can no longer be met."""
-        judge.bad(self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code)
+        judge.failed(self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code)
         judge.timelines.append(self._timeline(Verdict.FAILED, seen))
 
     def _timeline(self, verdict: Verdict, description: str) -> dict[str, Any]:

@@ -43,7 +43,7 @@ class Probe(Protocol):
 
 def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str = "", about: object = None) -> None:
     """Reports a finding and a measurement for each clause of the objective, and the summary. ``name`` and ``about``
-    are as for `Judge.bad`.
+    are as for `Judge.failed`.
 
     Raises `UsageError` if the probe has no objective.
     """
@@ -55,12 +55,12 @@ def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str
         label = f"{subject}: {judgement.clause.figure}" if len(judgements) > 1 else subject
         description = f"{judgement}; {outages}"
         if judgement.verdict is Verdict.PASSED:
-            judge.ok(label, description, about=about)
+            judge.passed(label, description, about=about)
         elif judgement.verdict is Verdict.FAILED:
             rule, code = f"{judgement.clause.text}, for {subject}", f"objective-missed:{judgement.clause.figure}"
-            judge.bad(label, seen=description, rule=rule, about=about, name=name or subject, code=code)
+            judge.failed(label, seen=description, rule=rule, about=about, name=name or subject, code=code)
         else:
-            judge.unsure(label, description, about=about)
+            judge.inconclusive(label, description, about=about)
         factor = 100 if judgement.clause.unit == "%" else 1
         lo, hi = judgement.value.lo * factor, judgement.value.hi * factor
         figure = judgement.clause.figure

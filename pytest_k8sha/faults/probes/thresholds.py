@@ -38,16 +38,16 @@ def within(
     outage: bool = False,
 ) -> None:
     """Checks a duration against its objective, and records it as a measurement. ``name``, ``code`` and ``about`` are
-    as for `Judge.bad`, and ``outage`` as for `Judge.measure`."""
+    as for `Judge.failed`, and ``outage`` as for `Judge.measure`."""
     judge.measure(str(subject), value.hi, "s", value.lo, value.hi, outage=outage)
     description = f"{value} s, the objective is {most:g} s"
     match verdict(value, most):
         case Verdict.PASSED:
-            judge.ok(subject, description, about=about)
+            judge.passed(subject, description, about=about)
         case Verdict.FAILED:
-            judge.bad(subject, seen=description, remedy=remedy, name=name, code=code, about=about)
+            judge.failed(subject, seen=description, remedy=remedy, name=name, code=code, about=about)
         case _:
-            judge.unsure(subject, f"{description}: the measurement is too coarse to tell", about=about)
+            judge.inconclusive(subject, f"{description}: the measurement is too coarse to tell", about=about)
 
 
 def in_time(judge: Judge, took: Interval, objectives: Objectives) -> None:
@@ -73,7 +73,7 @@ def check_age(
     if created.lo > now.hi:
         ahead = f"its timestamp is {created.lo - now.hi:.0f} s newer than now: a clock or the backup is wrong"
         remedy = "synchronize the clocks with NTP"
-        judge.bad(subject, seen=ahead, remedy=remedy, name=name, code="timestamp-in-future", about=about)
+        judge.failed(subject, seen=ahead, remedy=remedy, name=name, code="timestamp-in-future", about=about)
         return
     age = Interval(now.lo - created.hi, now.hi - created.lo).at_least(0.0)
     within(judge, subject, age, most, remedy, name=name, code="backup-too-old", about=about)

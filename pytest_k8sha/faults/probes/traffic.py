@@ -115,10 +115,12 @@ class Traffic:
         self.judge_open(judge)
         for frontend in self._frontends:
             if not self._is_affected(frontend):
-                judge.skip(frontend, f"no pod of {frontend.workload} was lost, so the fault could not affect its users")
+                judge.skipped(
+                    frontend, f"no pod of {frontend.workload} was lost, so the fault could not affect its users"
+                )
                 continue
             for reason in fitting(self._threshold.objective_text, frontend.rate, frontend.timeout)[1]:
-                judge.unsure(frontend, f"{reason} (annotations {RATE} and {TIMEOUT})")
+                judge.inconclusive(frontend, f"{reason} (annotations {RATE} and {TIMEOUT})")
         for frontend, probe in self.probes:
             if self._is_affected(frontend) and probe.objective is not None:
                 earlier = len(judge.timelines)
@@ -133,7 +135,7 @@ class Traffic:
         served = {str(frontend.workload) for frontend in self._frontends}
         affected = list(workloads)
         unserved = [workload for workload in affected if str(workload) not in served]
-        report = judge.skip if len(unserved) < len(affected) else judge.unsure
+        report = judge.skipped if len(unserved) < len(affected) else judge.inconclusive
         for workload in unserved:
             report(f"users of {workload}", NO_FRONT, about=workload)
 
@@ -141,7 +143,7 @@ class Traffic:
         """Reports the reason for each Service that got no requests."""
         for frontend, reason in self.open:
             if self._is_affected(frontend):
-                judge.unsure(frontend, reason)
+                judge.inconclusive(frontend, reason)
 
     def _is_affected(self, frontend: ServiceFrontend) -> bool:
         return self.touched is None or str(frontend.workload) in self.touched

@@ -66,18 +66,18 @@ def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
         raise NotEvaluated(f"there is no {' and no '.join(kind for _, kind in rules)}")
     for obj, rule in objects:
         if is_being_deleted(obj):
-            judge.skip(obj, "it is being deleted")
+            judge.skipped(obj, "it is being deleted")
             continue
         before = len(judge.findings)
         try:
             for mistake in rule(obj, scope):
-                judge.bad(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
+                judge.failed(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
         except Inconclusive as reason:
-            judge.unsure(obj, str(reason))
+            judge.inconclusive(obj, str(reason))
         except NotEvaluated as reason:
             del judge.findings[before:]  # the mistakes of a skipped object do not count
-            judge.skip(obj, str(reason))
+            judge.skipped(obj, str(reason))
         except ValueError as error:
-            judge.unsure(obj, f"a field has an invalid value: {redact_text(error)}")
+            judge.inconclusive(obj, f"a field has an invalid value: {redact_text(error)}")
         if len(judge.findings) == before:
-            judge.ok(obj, "no problems found")
+            judge.passed(obj, "no problems found")

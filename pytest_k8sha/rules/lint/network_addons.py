@@ -120,12 +120,12 @@ def judge_object(judge: Judge, obj: Object, scope: Scope, rule: ObjectRule, also
     try:
         mistakes = [m for m in rule(obj, scope) if severity_of(m) == "error" or m.rule in also]
     except (AttributeError, LookupError, TypeError, ValueError) as error:
-        judge.unsure(obj, f"a field has an unexpected type: {redact_text(error)}")
+        judge.inconclusive(obj, f"a field has an unexpected type: {redact_text(error)}")
         return
     for mistake in mistakes:
-        judge.bad(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
+        judge.failed(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
     if not mistakes:
-        judge.ok(obj, "no rule found an error")
+        judge.passed(obj, "no rule found an error")
 
 
 def value_of(at: FieldPath) -> Any:

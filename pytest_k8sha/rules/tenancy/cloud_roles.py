@@ -37,4 +37,4 @@ def report_unseen(judge: Judge, *personas: Persona) -> None:
         )
         # Without the namespace or object of the caller's request, which differ from run to run.
         unscoped = Judge(findings=judge.findings)
-        about_persona(unscoped, persona).unsure(subject, reason, code=CODE)
+        about_persona(unscoped, persona).inconclusive(subject, reason, code=CODE)

@@ -136,7 +136,7 @@ def lose_replica(cluster: Cluster, judge: Judge, threshold: TrialThreshold, name
                 target = apirehearse(cluster, write.method, write.path, write.body)
                 probes.append(ServiceProbe(Subject(hook), hook.service, target, RATE, TIMEOUT))
         if reason:
-            judge.unsure(service_hooks[0], reason)
+            judge.inconclusive(service_hooks[0], reason)
     lose_replicas(cluster, judge, probes, threshold, ReplicaFault("webhook", "delete", OBSERVE_SECONDS))
 
 

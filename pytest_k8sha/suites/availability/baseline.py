@@ -67,7 +67,7 @@ def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, thresho
     frontends = {str(frontend): without_affinity(frontend) for frontend in fronts}
     for service in inventory.services:
         if subject(service) not in frontends:
-            judge.skip(service, NOT_PROBED)
+            judge.skipped(service, NOT_PROBED)
     with Traffic(cluster, [*frontends.values()], threshold) as traffic:
         wait_at_most(  # after a timeout, the samples show why there are too few
             lambda: all(_has_enough_samples(probe) for _, probe in traffic.probes),

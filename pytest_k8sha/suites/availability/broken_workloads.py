@@ -127,24 +127,24 @@ class BrokenWorkloads:
             replicas = f"{ready} of {desired} replicas are ready{counted}"
             if not workload.scalable:
                 if failure is None or failure.reason == NOT_READY:  # a node may be joining or down
-                    (judge.ok if ready >= desired > 0 else judge.skip)(workload, replicas)
+                    (judge.passed if ready >= desired > 0 else judge.skipped)(workload, replicas)
                     continue
                 if failure.reason == "Unschedulable":  # its pod can use no other node, so more nodes do not help
                     failure = replace(failure, remedy=_PREEMPT)
             if failure is None:
                 # Only built-in controllers report why a pod is missing.
                 missing = not workload.builtin and len(pods) < workload.replicas
-                (judge.ok if ready and not missing else judge.unsure)(workload, replicas)
+                (judge.passed if ready and not missing else judge.inconclusive)(workload, replicas)
                 continue
             self._reported[cluster.name].add(str(workload))
             log = container_logs.last_lines(cluster.client, workload.namespace, pods, failure.pod, failure.container)
             lines = [f"  {redact_text(line)}" for line in log[1:]]  # a program may print its arguments
             description = "\n".join([f"{replicas}: {failure}", *log[:1], *lines])
             if failure.reason == NOT_READY:  # it may be a slow start
-                judge.unsure(workload, description)
+                judge.inconclusive(workload, description)
             else:
                 cause = "its pods cannot run"
-                judge.bad(workload, seen=description, remedy=failure.remedy, cause=cause, code="pods-not-running")
+                judge.failed(workload, seen=description, remedy=failure.remedy, cause=cause, code="pods-not-running")
 
     def healthy(self, cluster: Cluster, namespaces: Collection[str]) -> Inventory:
         """Reads the inventory for a trial. Excludes broken workloads and does not wait for them. Also excludes
@@ -163,9 +163,11 @@ class BrokenWorkloads:
         """Reports the workloads that the last call of `healthy` excluded. If no check in this run has reported one of
         them, the trial is inconclusive, so that the run does not pass."""
         for workload in self._unsupported[cluster.name]:
-            judge.skip(workload, "trials need a workload with a selector and a pod template; an operator runs its pods")
+            judge.skipped(
+                workload, "trials need a workload with a selector and a pod template; an operator runs its pods"
+            )
         for workload, failure in self._excluded[cluster.name].items():
             if workload in self._reported[cluster.name]:
-                judge.skip(workload, f"{workload} was broken before the trial ({failure.reason}): see AVL-RUN-001")
+                judge.skipped(workload, f"{workload} was broken before the trial ({failure.reason}): see AVL-RUN-001")
             else:
-                judge.unsure(workload, f"it was broken before the trial, and was excluded: {failure}")
+                judge.inconclusive(workload, f"it was broken before the trial, and was excluded: {failure}")

@@ -114,7 +114,7 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
         name, ref = f"certificate of {answer.listener}", ObjectRef.for_name(str(answer.listener))
         certificate = answer.certificate
         if certificate is None:
-            report = judge.skip if answer.listener.component == KUBELET else judge.unsure
+            report = judge.skipped if answer.listener.component == KUBELET else judge.inconclusive
             report(name, f"no handshake from this machine: {answer.problem}", about=ref)
             continue
         valid, validity = lasting(certificate, moment, minimum)

@@ -132,7 +132,7 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     )
     pod_zones = {zones[n] for n in pod_nodes if zones.get(n)}
     if len({z for z in zones.values() if z}) < 2:
-        judge.skip(f"{server.subject} over zones", "the nodes are in fewer than two zones", about=server)
+        judge.skipped(f"{server.subject} over zones", "the nodes are in fewer than two zones", about=server)
     else:
         judge.that(
             len(pod_zones) >= 2,

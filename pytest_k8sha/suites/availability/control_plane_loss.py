@@ -69,7 +69,7 @@ def api_servers(bench: LossMeasurement) -> None:
     count = len(control_plane.endpoints(bench.cluster))
     if count < 2:
         observation = f"{count} running: losing it takes the API down"
-        bench.judge.bad(ObjectRef.for_name("kube-apiserver"), seen=observation, code=f"too-few-api-servers:{count}")
+        bench.judge.failed(ObjectRef.for_name("kube-apiserver"), seen=observation, code=f"too-few-api-servers:{count}")
         return
     can_cut_links = "faults:links" in bench.cluster.capabilities.known
     actions = ("kill", "freeze", "cut" if can_cut_links else "stop")
@@ -131,12 +131,12 @@ def cut_off(bench: LossMeasurement) -> None:
             try:
                 cluster.etcd.put(target.member, "/k8sha/alone", value, timeout=REQUEST_TIMEOUT)
             except RequestError as error:
-                judge.ok(f"{target}, alone", f"{live.report.effect}; a write was not acknowledged: {error}")
+                judge.passed(f"{target}, alone", f"{live.report.effect}; a write was not acknowledged: {error}")
             else:
                 observation = "it acknowledged a write without a quorum"
                 rule = "an isolated member acknowledges no write"
-                judge.bad(subject, seen=observation, rule=rule, name=str(target), code="write-without-quorum")
-    judge.ok("etcd, together again", experiment.report.phase("steady after").said)
+                judge.failed(subject, seen=observation, rule=rule, name=str(target), code="write-without-quorum")
+    judge.passed("etcd, together again", experiment.report.phase("steady after").said)
 
 
 @_check(
@@ -199,7 +199,9 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
                 )
             except WaitTimeout as error:
                 first = []
-                judge.bad(f"writes, after {fault}", seen=str(error), name=name, code="writes-not-resumed", about=_ETCD)
+                judge.failed(
+                    f"writes, after {fault}", seen=str(error), name=name, code="writes-not-resumed", about=_ETCD
+                )
     if first:
         seconds, goal = min(a.settled or 0.0 for a in first) - restarted_at, measurement.goals["quorum"]
         subject = Subject(f"writes, after {fault}", _ETCD)
@@ -221,7 +223,7 @@ def _judge_no_acknowledgement(
     attempted = [a for a in list(ledger.attempts.values()) if quorum_lost_at < a.invoked < restarted_at]
     subject = Subject(f"writes while {fault}", _ETCD)
     if not attempted:
-        judge.unsure(subject, "none was sent, so none could be acknowledged")
+        judge.inconclusive(subject, "none was sent, so none could be acknowledged")
         return
     count = sum(a.outcome is Outcome.OK and a.settled is not None and a.settled < restarted_at for a in attempted)
     observation = f"{count} were acknowledged" if count else "none was acknowledged"
@@ -247,7 +249,7 @@ def election(bench: LossMeasurement) -> None:
         "slow-network", "delay", members={"component": "etcd"}, latency=text_of(LATENCY), blastRadius="100%"
     )
     with slow.judged(judge) as outer:
-        judge.ok("the network between members", outer.report.effect)
+        judge.passed("the network between members", outer.report.effect)
         spec = {"component": "etcd", "which": "leader"}
         killed = bench.experiment("leader-dies", "kill", members=spec, blastRadius="50%", within=outer)
         before = members.look(bench.cluster.etcd)

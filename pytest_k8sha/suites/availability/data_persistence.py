@@ -151,7 +151,7 @@ def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventor
             problem = f"{target.name} was deleted, and no replacement became ready{': ' if reasons else ''}{reasons}"
             rule = f"a replacement pod is ready and reads the data within {threshold.within:g} s ({threshold.source})"
             remedy = "see the events of the new pod: its volume may be attached elsewhere, or be local to one node"
-            judge.bad(target.workload, seen=problem, rule=rule, remedy=remedy, code="pod-not-replaced")
+            judge.failed(target.workload, seen=problem, rule=rule, remedy=remedy, code="pod-not-replaced")
 
 
 def _write_marker(
@@ -166,14 +166,14 @@ def _write_marker(
         try:
             remove_marker(cluster, undo_entry)
         except (Inconclusive, RequestError) as error:
-            judge.unsure(subject, f"the marker file .{marker} was not removed: {error}", about=target.workload)
+            judge.inconclusive(subject, f"the marker file .{marker} was not removed: {error}", about=target.workload)
         else:
             undo.end(cluster, entry_id)
 
     try:
         location.run(cluster, target.name, WRITE, marker)
     except (Inconclusive, RequestError) as error:
-        judge.unsure(target.workload, f"could not write to its data directory: {error}")
+        judge.inconclusive(target.workload, f"could not write to its data directory: {error}")
         try:
             with suppress(Inconclusive):  # if no command can run, nothing was written
                 remove_marker(cluster, undo_entry)  # a lost response or a partial write may have left it
@@ -189,7 +189,7 @@ def _judge(cluster: Cluster, judge: Judge, target: PodTarget, location: DataFold
     try:
         content = location.run(cluster, new, READ, marker)
     except (Inconclusive, RequestError) as error:
-        judge.unsure(target.workload, str(error))
+        judge.inconclusive(target.workload, str(error))
         return
     judge.that(
         content == marker,

@@ -168,7 +168,7 @@ def _run_batch(
                         writers.enter_context(writes)
                         cases.append(case)
                 except K8shaError as error:
-                    judge.unsure(database, str(error))
+                    judge.inconclusive(database, str(error))
             for case in cases:
                 try:
                     case.writing.await_control(RESPONSE_TIMEOUT)
@@ -189,14 +189,14 @@ def _case(judge: Judge, database: Database, writes: ConcurrentWrites, action: st
     if not isinstance(database, PodDatabase):
         return Case(database, writes, action, database.is_synchronous())
     if exemption := database.exemption():
-        judge.skip(database, exemption)
+        judge.skipped(database, exemption)
         return None
     replication = database.replication()
     case = Case(database, writes, action, replication.synchronous, replication=replication)
     if action == faults.KILL or (replication.failover is not False and len(database.members()) > 1):
         return case
     reason = "nothing promotes a replica" if len(database.members()) > 1 else "its primary is its only member"
-    judge.bad(
+    judge.failed(
         database,
         seen=f"it has no automatic failover: {reason}, so writes stop until the primary is back; no fault was injected",
         rule="another member takes over when the primary is lost",

@@ -60,7 +60,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         members, delayed = set(database.members()), delayed_replicas(database)
         replicas = sorted(members - {primary_of(database), *delayed})
         if not replicas:
-            judge.skip(database, "its replicas are delayed on purpose" if delayed else "it has no replica")
+            judge.skipped(database, "its replicas are delayed on purpose" if delayed else "it has no replica")
             return
         replica = replicas[-1]
         if lagging := database.lagging(MAX_REPLICATION_LAG):
@@ -75,7 +75,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         else:
             lagging = _lagging_after_restart(database, replica, len(members))
     except K8shaError as error:
-        judge.unsure(database, str(error))
+        judge.inconclusive(database, str(error))
         return
     problems = "; ".join(f"{member}: {problem}" for member, problem in lagging.items())
     observation = f"{replica} was restarted; {problems or f'it had a new write after {clock.now() - started:.0f} s'}"
@@ -111,25 +111,25 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
     """Sends no write to a replica that says it would accept one, because that would make it diverge."""
     statuses, errors = database.statuses()
     for member, error in errors.items():
-        judge.unsure(Subject(f"{database}: {member}", database), error)
+        judge.inconclusive(Subject(f"{database}: {member}", database), error)
     replicas = {member: status for member, status in statuses.items() if not status.primary}
     if not statuses and not errors:
         raise Inconclusive("no pod runs its server")
     if not replicas:
         if not errors:
-            judge.skip(database, "every member is a primary")
+            judge.skipped(database, "every member is a primary")
         return
     table = nonce("k8sha").replace("-", "_")
     with database.temporary_tables([table]):
         for member, status in replicas.items():
             subject, problem = Subject(f"{database}: {member}", database), status.writable_replica
             if member in database.delayed and not problem:
-                judge.skip(subject, "it is delayed on purpose, so it does not have the test table yet")
+                judge.skipped(subject, "it is delayed on purpose, so it does not have the test table yet")
                 continue
             try:
                 problem = problem or ("" if _refuses(database, member, table) else "it acknowledged a write")
             except K8shaError as error:
-                judge.unsure(subject, str(error))
+                judge.inconclusive(subject, str(error))
             else:
                 judge.that(not problem, subject, seen=problem or "it refused a write", code="replica-writable")
 
@@ -169,13 +169,13 @@ def _judge_services(judge: Judge, database: PodDatabase) -> None:
     primaries = [member for member, status in statuses.items() if status.primary]
     services = services_of(database)
     if not services:
-        judge.skip(database, "no Service leads to its port")
+        judge.skipped(database, "no Service leads to its port")
     for service in services:
         subject = Subject(f"{database}: Service {service.name}", database)
         if not service.role:
-            judge.skip(subject, "its selector, labels and name do not say whether it is for writes or for reads")
+            judge.skipped(subject, "its selector, labels and name do not say whether it is for writes or for reads")
         elif unknown := set(service.endpoints) & set(errors):
-            judge.unsure(subject, errors[min(unknown)])
+            judge.inconclusive(subject, errors[min(unknown)])
         else:
             problem, endpoints = service.problem(primaries, statuses), ", ".join(service.endpoints) or "no replica"
             observation = problem or f"this {service.role} Service leads to {endpoints}"
@@ -185,9 +185,9 @@ def _judge_services(judge: Judge, database: PodDatabase) -> None:
 def _each(judge: Judge, databases: Sequence[Database], evaluate: Callable[[Judge, PodDatabase], None]) -> None:
     for database in databases:
         if not isinstance(database, PodDatabase):
-            judge.skip(database, "its plugin does not report the status of each member")
+            judge.skipped(database, "its plugin does not report the status of each member")
             continue
         try:
             evaluate(judge.within(database.namespace), database)
         except K8shaError as error:
-            judge.unsure(database, str(error))
+            judge.inconclusive(database, str(error))

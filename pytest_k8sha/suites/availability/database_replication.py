@@ -62,17 +62,17 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
     for database in map(as_database, systems):
         try:
             if isinstance(database, PodDatabase) and (reason := database.exemption()):
-                judge.skip(database, reason)
+                judge.skipped(database, reason)
                 continue
             split_brain = _split_brain(database)
             problems = {} if split_brain else database.lagging(MAX_REPLICATION_LAG)
             delayed = delayed_replicas(database)
             replicas = 0 if split_brain else len(database.members()) - 1 - len(delayed)
         except K8shaError as error:
-            judge.unsure(database, str(error))
+            judge.inconclusive(database, str(error))
             continue
         if split_brain:
-            judge.bad(
+            judge.failed(
                 database,
                 seen=split_brain,
                 rule="one member accepts writes, and the others replicate from it",

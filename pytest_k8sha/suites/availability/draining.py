@@ -99,7 +99,7 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
             canary_node = canary.placed(cluster, namespace, "during", near=node)
         except WaitTimeout as error:
             reason = f"while it was cordoned a new pod was not scheduled: {canary.trouble(error)}"
-            judge.unsure(ObjectRef("Node", node), reason)
+            judge.inconclusive(ObjectRef("Node", node), reason)
             return
     observation = f"while it was cordoned, a new pod that prefers it was placed on {canary_node}"
     remedy = "find what adds a toleration of node.kubernetes.io/unschedulable to pods, or bypasses the scheduler"
@@ -202,7 +202,7 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
             duration.missed(judge, seen=observation, rule=rule, remedy=remedy, code="eviction-blocked")
         elif evicted.isdisjoint((workload.namespace, n) for n in names):
             reason = f"none of its pods on {drained.node} was evicted: they had already terminated or been deleted"
-            judge.skip(workload, reason)
+            judge.skipped(workload, reason)
         else:
             observation = f"evicted from {drained.node}, {transition.describe('fully ready on other nodes')}"
             if transition.hi is None:
@@ -212,7 +212,9 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
     for target in drained.blocked:
         if (target.namespace, target.name) not in covered:
             description = f"it could not be evicted from {drained.node}: {_refusal(drained, target)}"
-            judge.bad(target, seen=description, rule=rule, remedy=_remedy(drained, [target]), code="eviction-blocked")
+            judge.failed(
+                target, seen=description, rule=rule, remedy=_remedy(drained, [target]), code="eviction-blocked"
+            )
     for target, transition in drained.ended.items():
         if transition.hi is None or transition.hi > limit:
             observation = f"it was evicted from {drained.node}, and {transition.describe('terminated')}"
@@ -220,7 +222,7 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
             duration = MeasuredDuration.until(transition, target, fault, "ended", limit, f"{target} ended")
             duration.judge(judge, seen=observation, rule=rule, remedy=remedy)
     for target in drained.left:
-        judge.skip(target, f"it has no controller to recreate it, and was left on {drained.node}")
+        judge.skipped(target, f"it has no controller to recreate it, and was left on {drained.node}")
     if drained.evicted and not drained.blocked:
         judge.measure("all evictions let through after", round(ended - drained.began, 2), "s")
 

@@ -63,7 +63,7 @@ def encryption(cluster: Cluster, judge: Judge, namespace: str) -> None:
             secrets.create({"metadata": {"name": name}, "stringData": {"canary": secret}}, namespace)
             stored = bool(secrets.get(name, namespace).get("data"))
         except RequestError as error:
-            judge.unsure(endpoint, f"could not create a Secret through it: {error}")
+            judge.inconclusive(endpoint, f"could not create a Secret through it: {error}")
             continue
         if judge.control(stored, f"the Secret is read back by {endpoint}"):
             _judge_raw(cluster, judge, endpoint, f"{PREFIX}/secrets/{namespace}/{name}", secret)
@@ -80,7 +80,7 @@ def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secre
                 describe=lambda stored: "nothing" if stored is None else f"{len(stored)} bytes",
             )
         except WaitTimeout as error:
-            judge.unsure(subject, f"{error}; perhaps the API server uses another --etcd-prefix")
+            judge.inconclusive(subject, f"{error}; perhaps the API server uses another --etcd-prefix")
             continue
         assert raw is not None  # noqa: S101 - `eventually` waited for it
         encrypted = raw.startswith(ENCRYPTED) and secret.encode() not in raw

@@ -79,7 +79,7 @@ def rehearse(cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
             continue
         # All pods were replaced since the inventory was read, for example by a rollout.
         if not _check_workload(cluster, judge, _refreshed(cluster, inventory, workload), workload, deadline):
-            judge.unsure(workload, "every pod selected for eviction had already been deleted")
+            judge.inconclusive(workload, "every pod selected for eviction had already been deleted")
     judge.add(node_autoscalers.disruption_blockers(inventory))
 
 
@@ -105,7 +105,7 @@ def _check_workload(
     """Reports the result for a workload. Returns False, without a result, if all its pods are gone."""
     pods = _pods_to_evict(inventory, workload)
     if not pods:
-        judge.unsure(workload, "it has no pod on a node that could be evicted")
+        judge.inconclusive(workload, "it has no pod on a node that could be evicted")
         return True
     passed, handled = [], ""
     all_ready = sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
@@ -123,19 +123,19 @@ def _check_workload(
             _report_refusal(judge, workload, pod, error, inventory.budgets_of_pod(pod))
             return True
         except RequestError as error:
-            judge.unsure(workload, f"the eviction of {name} was not answered: {error}")
+            judge.inconclusive(workload, f"the eviction of {name} was not answered: {error}")
             return True
         passed.append(name)
     if handled:
-        judge.skip(workload, handled)
+        judge.skipped(workload, handled)
     elif passed:
-        judge.ok(workload, f"the eviction of {', '.join(passed)} would be allowed")
+        judge.passed(workload, f"the eviction of {', '.join(passed)} would be allowed")
     return bool(passed or handled)
 
 
 def _report_refusal(judge: Judge, workload: Workload, pod: Object, error: ApiError, selecting: list[Object]) -> None:
     eviction = f"the eviction of {pod['metadata']['name']}"
-    report = partial(judge.bad, workload, rule=_RULE, related=selecting)
+    report = partial(judge.failed, workload, rule=_RULE, related=selecting)
     if error.status == 429 and is_by_budget(error):  # with any other 429, the API server is throttling requests
         broken = "" if is_ready(pod) else "; the pod is not ready, and its budget still protects it"
         observation = f"{eviction} is blocked (429): {error.why}{broken}"
@@ -144,7 +144,7 @@ def _report_refusal(judge: Judge, workload: Workload, pod: Object, error: ApiErr
         remedy = "only one PodDisruptionBudget may match a pod: delete the others, or make spec.selector disjoint"
         report(seen=f"{eviction} is answered with 500: {error.message}", remedy=remedy, code="overlapping-budgets")
     else:
-        judge.unsure(workload, f"{eviction} was neither allowed nor blocked: {error}")
+        judge.inconclusive(workload, f"{eviction} was neither allowed nor blocked: {error}")
 
 
 def _remedy(workload: Workload) -> str:

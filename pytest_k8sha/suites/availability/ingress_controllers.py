@@ -97,17 +97,17 @@ def served_ingresses(
     for ingress in inventory.ingresses:
         kind = class_of(ingress, kinds)
         if kind is None:
-            judge.unsure(ingress, "its IngressClass does not exist, so its controller is unknown")
+            judge.inconclusive(ingress, "its IngressClass does not exist, so its controller is unknown")
             continue
         service = controller(services, ingress, kind, more)
         if service is None:
             remedy = f"name its Service in the annotation {SERVICE} of the IngressClass"
-            judge.unsure(ingress, f"the controller of class {kind['metadata']['name']} was not found: {remedy}")
+            judge.inconclusive(ingress, f"the controller of class {kind['metadata']['name']} was not found: {remedy}")
             continue
         try:
             reachable.append(ServedIngress(ingress, service, _target(cluster, inventory, ingress, service)))
         except Inconclusive as error:
-            judge.unsure(ingress, error.problem)
+            judge.inconclusive(ingress, error.problem)
     return reachable
 
 

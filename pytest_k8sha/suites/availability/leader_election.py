@@ -101,11 +101,11 @@ def candidates(
         if lease is None or not holder:
             observation = f"{len(running)} running, but no Lease kube-system/{name} names a leader"
             remedy = f"start {name} with --leader-elect=true on each member"
-            judge.bad(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="no-leader-lease")
+            judge.failed(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="no-leader-lease")
         elif len(running) < 2:
             observation = f"{len(running)} running: no other instance could take over from {holder}"
             remedy = f"run {name} on three members"
-            judge.bad(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="single-instance")
+            judge.failed(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="single-instance")
         elif (member := faults.member_of(holder)) is None:
             raise Inconclusive(f"cannot determine which member runs {holder}")
         else:
@@ -151,7 +151,7 @@ def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:
             subject = ObjectRef("Pod", pod["metadata"]["name"], "kube-system")
             observation = f"it runs with --leader-elect={values[-1]}, so it is active even if another {component} leads"
             remedy = f"start {component} with --leader-elect=true on each member"
-            judge.bad(subject, seen=observation, remedy=remedy, code="leader-election-disabled")
+            judge.failed(subject, seen=observation, remedy=remedy, code="leader-election-disabled")
 
 
 def _holder(lease: Mapping[str, Any] | None) -> str:
@@ -345,7 +345,7 @@ def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: s
         subject, problem = Subject("a new Deployment", ObjectRef.for_name("Deployment")), canary.trouble(error)
         rule = "after the change of leaders a new Deployment gets its pod"
         remedy = "read the logs of the new leaders: they hold their Leases but do no work"
-        judge.bad(subject, seen=problem, rule=rule, remedy=remedy, name="Deployment", code="pod-not-scheduled")
+        judge.failed(subject, seen=problem, rule=rule, remedy=remedy, name="Deployment", code="pod-not-scheduled")
         return
     judge.measure(measure, round(clock.now() - started_at, 2), "s")
-    judge.ok("a new Deployment", f"its pod is ready on {node}")
+    judge.passed("a new Deployment", f"its pod is ready on {node}")

@@ -85,7 +85,7 @@ class LossMeasurement:
         try:
             loss = compare(ledger, read_back(store))
         except K8shaError as error:
-            self.judge.unsure(writes, str(error))
+            self.judge.inconclusive(writes, str(error))
             return
         rule = "every acknowledged write is still stored, exactly once and unchanged"
         remedy = "make sure that etcd syncs to disk (no --unsafe-no-fsync); never start a member from an old disk"
@@ -107,7 +107,7 @@ class LossMeasurement:
                 self.judge_unsteady(goal, probe.outage(), fault, error.problem)
         recovered = experiment.report.phase("recover")
         fault.undone = experiment.report.origin + (recovered.ended or recovered.began)
-        self.judge.ok(f"{experiment.order.title} of {experiment.report.targets[0].name}", experiment.report.effect)
+        self.judge.passed(f"{experiment.order.title} of {experiment.report.targets[0].name}", experiment.report.effect)
 
     def judge_unsteady(self, goal: str, outage: Outage, fault: Fault, observation: str) -> None:
         """Reports a service that still fails requests after the time limit. If every other request succeeds, no single

@@ -96,7 +96,7 @@ def judge_share(judge: Judge, mesh: str, replies: Sequence[Reply], server: str) 
 
 def _all_served(judge: Judge, subject: str, replies: Sequence[Reply]) -> bool:
     if failed := [reply for reply in replies if not reply.server]:
-        judge.unsure(subject, f"the shares are unknown, because requests failed: {summary(failed)}")
+        judge.inconclusive(subject, f"the shares are unknown, because requests failed: {summary(failed)}")
     return not failed
 
 
@@ -179,6 +179,6 @@ def judge_outage(
     description = f"{observation}: {summary(failed)}" if failed else observation
     subject = Subject(f"{mesh}: {caller}", ObjectRef.for_name(mesh))
     if failed and by_design:
-        judge.skip(subject, f"{description}; no setting prevents this, so run several replicas of the control plane")
+        judge.skipped(subject, f"{description}; no setting prevents this, so run several replicas of the control plane")
     else:
         judge.that(not failed, subject, seen=description, code="needs-control-plane")

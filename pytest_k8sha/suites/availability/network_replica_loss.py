@@ -69,12 +69,12 @@ def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) 
             if len(replicas.pods) == 1:
                 observation = "it has one replica, so none can take over; it was not stopped"
                 remedy = replicas.component.scale_remedy
-                judge.bad(_subject(replicas), seen=observation, remedy=remedy, code="one-replica")
+                judge.failed(_subject(replicas), seen=observation, remedy=remedy, code="one-replica")
                 continue
             with ClusterLock(cluster, "network", RESTART_TIMEOUT), _network(cluster, judge, namespace) as network:
                 _run(network, judge, replicas, limit)
         except K8shaError as error:
-            judge.unsure(_subject(replicas), str(error))
+            judge.inconclusive(_subject(replicas), str(error))
 
 
 def _installed(cluster: Cluster, components: Iterable[NetworkComponent]) -> list[Replicas]:
@@ -95,7 +95,7 @@ def _require_ready(replicas: Replicas) -> None:
 def _network(cluster: Cluster, judge: Judge, namespace: str) -> Iterator[changes.NetworkChanges]:
     nodes = probe_pods.usable_node_names(cluster)
     if nodes[MAX_NODES:]:
-        judge.skip(f"{len(nodes) - MAX_NODES} nodes", f"new pods are started on only {MAX_NODES} nodes")
+        judge.skipped(f"{len(nodes) - MAX_NODES} nodes", f"new pods are started on only {MAX_NODES} nodes")
     client = probe_pods.pod_of(nonce("client"), {}, nodes[0], probe_pods.ensure_image(cluster), (escape_pods.PORT,))
     client["metadata"]["namespace"] = namespace
     with escape_pods.serving(cluster, [client]) as (pod,):
@@ -119,7 +119,7 @@ def _run(network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limi
             helper_pods.wait_for(cluster, [victim], what=goal, timeout=RESTART_TIMEOUT, until=is_serving)
         except WaitTimeout as error:
             remedy = f"read the log of pod {replicas.namespace}/{name_of(victim)}"
-            judge.bad(_subject(replicas, "restart"), seen=str(error), remedy=remedy, code="not-restarted")
+            judge.failed(_subject(replicas, "restart"), seen=str(error), remedy=remedy, code="not-restarted")
             return
         if failed or any(step.problem for step in steps):
             return
@@ -133,7 +133,7 @@ def _victims(cluster: Cluster, judge: Judge, replicas: Replicas) -> Sequence[Obj
     """Returns the leader. Without one, each agent depends on any one of the replicas, so they are stopped in turn."""
     if (find_leader := replicas.component.leader) is None:
         for pod in replicas.pods[MAX_LOSSES:]:
-            judge.skip(f"{replicas}: loss of {name_of(pod)}", f"only {MAX_LOSSES} replicas are stopped")
+            judge.skipped(f"{replicas}: loss of {name_of(pod)}", f"only {MAX_LOSSES} replicas are stopped")
         return replicas.pods[:MAX_LOSSES]
     if (leader := find_leader(cluster, replicas.pods)) is None:
         raise Inconclusive("none was stopped, because none of its pods is known to be the leader")
@@ -150,12 +150,14 @@ def _judge_takeover(
     while not (leader := find_leader(cluster, replicas.pods)) or name_of(leader) == name_of(victim):
         if deadline.passed:
             observation = f"no other replica became the leader within {limit:g} s after {name_of(victim)} was stopped"
-            judge.bad(subject, seen=observation, remedy=replicas.component.loss_remedy, code="no-takeover")
+            judge.failed(subject, seen=observation, remedy=replicas.component.loss_remedy, code="no-takeover")
             return False
         clock.pause(0.5)
     seconds = clock.now() - start
     judge.measure(str(subject), seconds, "s")
-    judge.ok(subject, f"{name_of(leader)} was the leader {seconds:.1f} s after the request to stop {name_of(victim)}")
+    judge.passed(
+        subject, f"{name_of(leader)} was the leader {seconds:.1f} s after the request to stop {name_of(victim)}"
+    )
     return True
 
 
@@ -172,14 +174,14 @@ def judge_steps(
         subject, usual = _subject(replicas, step.name), baseline[step.name].seconds
         if not step.problem:
             judge.measure(f"{subject}, without {victim}", step.seconds, "s")
-            judge.ok(subject, f"within {step.seconds:.1f} s while {victim} was stopped, and {usual:.1f} s before")
+            judge.passed(subject, f"within {step.seconds:.1f} s while {victim} was stopped, and {usual:.1f} s before")
         elif usual > limit:
-            judge.unsure(subject, f"{step.problem}, but it took {usual:.0f} s without a fault too")
+            judge.inconclusive(subject, f"{step.problem}, but it took {usual:.0f} s without a fault too")
         else:
             observation = f"{step.problem}, while {victim} was stopped; it took {usual:.1f} s before"
-            judge.bad(subject, seen=observation, remedy=replicas.component.loss_remedy, code=CODES[step.name])
+            judge.failed(subject, seen=observation, remedy=replicas.component.loss_remedy, code=CODES[step.name])
     for name in list(baseline)[len(steps) :]:
-        judge.skip(f"{replicas}: {name}", "the step before it failed")
+        judge.skipped(f"{replicas}: {name}", "the step before it failed")
 
 
 @check(
@@ -212,7 +214,7 @@ def lose_relays(cluster: Cluster, judge: Judge, limit: float) -> None:
             with ClusterLock(cluster, "network", RESTART_TIMEOUT):
                 _lose_relay(cluster, judge, replicas, limit)
         except K8shaError as error:
-            judge.unsure(_subject(replicas), str(error))
+            judge.inconclusive(_subject(replicas), str(error))
 
 
 def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float) -> None:
@@ -234,7 +236,7 @@ def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float
         for pod in survivors:
             judge_peers(pod, "while another replica is stopped", "peers-lost")
     if not survivors:
-        judge.skip(f"{replicas}: while another replica is stopped", "it has one replica")
+        judge.skipped(f"{replicas}: while another replica is stopped", "it has one replica")
     start = clock.now()
     if judge_peers(victim, "after its restart", "peers-not-regained"):
         judge.measure(f"{replicas}: connected to all nodes after its restart", clock.now() - start, "s")

@@ -137,7 +137,9 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
 def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
     without_kubelet.traffic.judge(judge)
     for frontend in without_kubelet.stale:
-        judge.unsure(frontend, "it had no ready endpoint, but its proxy or load balancer still used the old endpoints")
+        judge.inconclusive(
+            frontend, "it had no ready endpoint, but its proxy or load balancer still used the old endpoints"
+        )
 
 
 def kubelet(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *, node: str = "") -> NodeLossResult:
@@ -259,7 +261,7 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
             states = loss.recorder.within(loss.began, loss.declared)
             nodes = {pod.name: pod.node for state in states for pod in affected.successors(state)}
             duplicates = ", ".join(f"{name} on {node or 'no node yet'}" for name, node in sorted(nodes.items()))
-            judge.bad(
+            judge.failed(
                 affected.workload,
                 seen=f"{early} there was a second {duplicates}, while the containers of the first on {loss.node} were "
                 "still running and the node was not declared lost: two writers",
@@ -270,16 +272,16 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
             )
             continue
         if loss.declared is None:
-            judge.unsure(affected.workload, f"no second pod was seen, and {loss.node} was never declared lost")
+            judge.inconclusive(affected.workload, f"no second pod was seen, and {loss.node} was never declared lost")
             continue
         evicted = loss.moment(affected.left)
         if evicted.hi is None or evicted.hi + HOLD_BEFORE_TAINT > declared:
-            judge.unsure(affected.workload, _inconclusive_reason(loss, affected))
+            judge.inconclusive(affected.workload, _inconclusive_reason(loss, affected))
             continue
         last = max(state.asked for state in loss.recorder.within(loss.began, loss.declared))
         if last < loss.declared - HOLD_BEFORE_TAINT / 2:
             observation = f"no state was recorded in the {loss.declared - last:.0f} s before the node was declared lost"
-            judge.unsure(affected.workload, observation)
+            judge.inconclusive(affected.workload, observation)
             continue
         _judge_recreation(judge, loss, affected)
 

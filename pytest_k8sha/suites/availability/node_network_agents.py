@@ -146,7 +146,7 @@ def _cross_node_probes(
         ]
     else:
         reason = "no other node is schedulable, so there is no cross-node traffic"
-        judge.skip(f"connections of pods on node {node}", reason)
+        judge.skipped(f"connections of pods on node {node}", reason)
     with ExitStack() as stack:
         probes, problem = {}, ""
         for subject, service, node_name, labels in routes:
@@ -160,7 +160,7 @@ def _cross_node_probes(
             except (ApiError, Inconclusive, NotEvaluated) as error:
                 problem = str(error)
             reason = f"they failed before the agents were disrupted: {problem}"
-            judge.unsure(subject, reason, about=ObjectRef("Node", node))
+            judge.inconclusive(subject, reason, about=ObjectRef("Node", node))
         yield probes
 
 
@@ -209,7 +209,7 @@ def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, thre
         enforced_at = _deny_ingress(cluster, namespace, denied, denied_probe)
         for action, outcome in ACTIONS.items():
             if action == "container-kill" and cluster.capabilities.missing(["faults:containers"]):
-                judge.skip(f"killed agents on node {name}", "no container can be killed on this cluster")
+                judge.skipped(f"killed agents on node {name}", "no container can be killed on this cluster")
                 continue
             agent_names = ", ".join(sorted(pod["metadata"]["name"] for pod in node_agents))
             rows.append({"node": name, "agents": agent_names, "were": outcome})
@@ -284,7 +284,7 @@ def _disrupt_agents(
             problem = f"{ACTIONS[action]}, and {error.last} are ready again after {error.waited:.0f} s"
             rule = f"network agents are ready again within {limit:g} s ({threshold.source})"
             remedy, name = "see the events and the log of the DaemonSet's pod on that node", f"Node {node}"
-            judge.bad(subject, seen=problem, rule=rule, remedy=remedy, name=name, code="network-agents-not-ready")
+            judge.failed(subject, seen=problem, rule=rule, remedy=remedy, name=name, code="network-agents-not-ready")
         live.hold(OBSERVE_SECONDS)
     return live.report
 
@@ -301,14 +301,14 @@ def _judge_policy(
     """Checks the requests sent while the policy was in force. Only a timeout is evidence of the policy: a refused
     connection reached the node, or was rejected by another policy."""
     if enforced_at is None:
-        judge.unsure(subject, f"it was not enforced within {POLICY_TIMEOUT:g} s even before the fault")
+        judge.inconclusive(subject, f"it was not enforced within {POLICY_TIMEOUT:g} s even before the fault")
         return
     samples = [s for s in probe.samples() if s.outcome is not Outcome.MISSED]
     attempted = [s for s in samples if s.sent >= enforced_at and s.done <= removed_at]
     passed = [s for s in attempted if s.ok]
     denied = sum(s.outcome is Outcome.TIMEOUT for s in attempted)
     if passed:
-        judge.bad(
+        judge.failed(
             subject,
             seen=f"{len(passed)} of {len(attempted)} requests that it forbids were answered, the first "
             f"{passed[0].sent - enforced_at:.1f} s after it had been enforced",
@@ -319,9 +319,11 @@ def _judge_policy(
             code="network-policy-not-enforced",
         )
     elif not denied:
-        judge.unsure(subject, f"none of {len(attempted)} requests that it forbids timed out, as dropped requests do")
+        judge.inconclusive(
+            subject, f"none of {len(attempted)} requests that it forbids timed out, as dropped requests do"
+        )
     elif not any(s.ok and s.sent > removed_at for s in samples):
         observation = f"{denied} requests that it forbids timed out, but so did all requests for {POLICY_TIMEOUT:g} s"
-        judge.unsure(subject, f"{observation} after it was deleted: the pod itself may have been down")
+        judge.inconclusive(subject, f"{observation} after it was deleted: the pod itself may have been down")
     else:
-        judge.ok(subject, f"none of {len(attempted)} requests that it forbids was answered until it was deleted")
+        judge.passed(subject, f"none of {len(attempted)} requests that it forbids was answered until it was deleted")

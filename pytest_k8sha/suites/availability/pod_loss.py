@@ -99,7 +99,9 @@ def confirmed_targets(judge: Judge, selected: Sequence[PodTarget], targets: Iter
     confirmed = [candidate for candidate in selected if candidate.pod is not None and candidate.pod.uid in uids]
     for candidate in selected:
         if candidate not in confirmed:
-            judge.unsure(candidate.workload, f"its pod {candidate.name} was already gone before the fault was injected")
+            judge.inconclusive(
+                candidate.workload, f"its pod {candidate.name} was already gone before the fault was injected"
+            )
     return confirmed
 
 
@@ -184,7 +186,7 @@ def _target_affine_pod(judge: Judge, traffic: Traffic, state: ClusterState, targ
         if not affine_pod:
             problem = "it pins a client to one pod, which may not be the one that is stopped"
             remedy = f"specify where its responses name their pod with the annotation {service_frontends.INSTANCE}"
-            judge.unsure(frontend, f"{problem}: {remedy}")
+            judge.inconclusive(frontend, f"{problem}: {remedy}")
 
 
 def _judge_recovery(
@@ -212,9 +214,9 @@ def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Itera
     names = {str(t.workload) for t in targets}
     for workload in (workload for workload in workloads if str(workload) not in names):
         if workload.replicas:
-            judge.unsure(workload, "it has no ready pod to stop")
+            judge.inconclusive(workload, "it has no ready pod to stop")
         else:
-            judge.skip(workload, "it is scaled to 0", code="scaled-to-zero")
+            judge.skipped(workload, "it is scaled to 0", code="scaled-to-zero")
 
 
 @_check(
@@ -303,7 +305,7 @@ def _judge_unready(
         observation = f"{history}, and restarted at the same time: {reason}"
         rule = "a briefly unresponsive pod is removed from the endpoints and added again, not restarted"
         remedy = "make livenessProbe slower than readinessProbe (failureThreshold, periodSeconds), or less strict"
-        judge.bad(frontend, seen=observation, rule=rule, remedy=remedy, code="restarted-by-liveness-probe")
+        judge.failed(frontend, seen=observation, rule=rule, remedy=remedy, code="restarted-by-liveness-probe")
         return
     observation = f"{history}, {restored.describe('added again')}, not restarted"
     rule = "a pod that responds again is added to the endpoints again"

@@ -131,7 +131,7 @@ class Rescheduling:
         degraded = _await_incomplete(cluster, inventory, domain.nodes)
         for judge in judges.values():
             for name, readiness in degraded.items():
-                judge.unsure(name, f"before the loss {readiness}: missing replicas cannot be attributed to it")
+                judge.inconclusive(name, f"before the loss {readiness}: missing replicas cannot be attributed to it")
         self._subjects = [subject for subject in watched(inventory, domain.nodes) if subject.name not in degraded]
         other_nodes = _other_node_conditions(cluster, domain.nodes)
         self._loss = _Loss(cluster, judges[domain], namespace, inventory, domain, allowed, 0.0, other_nodes)
@@ -167,7 +167,7 @@ class Rescheduling:
                 seconds = (steady.ended or 0.0) - recover.began
                 judge.measure(f"{domain.sort} back after its loss", round(seconds, 2), "s")
             else:
-                judge.unsure(domain, f"it did not come back: {(steady if recover.ok else recover).said}")
+                judge.inconclusive(domain, f"it did not come back: {(steady if recover.ok else recover).said}")
         cluster, inventory = self._loss.cluster, self._loss.inventory
         lost = [subject.workload for subject in self._subjects if subject.workload]
 
@@ -249,11 +249,11 @@ class _Loss:
         for subject in subjects if control.done else ():
             if changed and not subject.done and subject.tolerated is not None:
                 details = ", ".join(f"{name} ({readiness})" for name, readiness in sorted(changed.items()))
-                self.judge.unsure(subject.name, f"the readiness of other nodes changed meanwhile: {details}")
+                self.judge.inconclusive(subject.name, f"the readiness of other nodes changed meanwhile: {details}")
             else:
                 self._judge(subject)
         if control.done and not subjects:
-            self.judge.ok("the canary", f"no workload had a pod on {self.place}; replaced {control.replaced}")
+            self.judge.passed("the canary", f"no workload had a pod on {self.place}; replaced {control.replaced}")
 
     @property
     def _remaining(self) -> float:

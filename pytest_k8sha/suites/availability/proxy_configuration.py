@@ -40,9 +40,9 @@ def judge_files(
         if config_map := cluster.resource("v1", "ConfigMap").find(name, namespace):
             by_namespace.setdefault(namespace, {})[name] = config_map
             for key in text_files.templates_in(config_map, text_format):
-                judge.skip(config_map, f"{key} is a template")
+                judge.skipped(config_map, f"{key} is a template")
         else:
-            judge.skip(ObjectRef("ConfigMap", name, namespace), "a workload mounts it, but it does not exist")
+            judge.skipped(ObjectRef("ConfigMap", name, namespace), "a workload mounts it, but it does not exist")
     for config_maps in by_namespace.values():
         checked, mistakes = text_files.lint_config_maps(config_maps.values(), [text_format])
         names = {name_of(obj) for obj in checked}
@@ -53,7 +53,7 @@ def judge_files(
             reasons = "; ".join(f"{key}: {reason}" for key, reason in unchecked.items() if reason != skipped.TEMPLATE)
             if not errors and (name not in names or skipped.PREPROCESSED in unchecked.values()):
                 if reasons:
-                    judge.unsure(config_map, f"its file was not checked ({reasons})")
+                    judge.inconclusive(config_map, f"its file was not checked ({reasons})")
                 continue
             judge.that(
                 not errors,

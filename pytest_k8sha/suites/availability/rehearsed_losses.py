@@ -80,7 +80,7 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     _judge(judge, sweep, zones, namespaces)
     for node in sorted(sweep.source.control_plane.nodes.difference(*(zone.nodes for zone in zones))):
         reason = "it runs the control plane but has no zone label, so it is assumed to stay up"
-        judge.skip(ObjectRef("Node", node), reason)
+        judge.skipped(ObjectRef("Node", node), reason)
 
 
 @_check(
@@ -142,6 +142,6 @@ def _judge(judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces:
     findings.report(judge, list(map(sweep.run, selected)), source.ready, namespaces)
     judge.measure("trials", sweep.trials - earlier_trials, f"for {len(selected)} scenarios")
     if not source.control_plane.nodes and any(scenario.action == "lose" for scenario in selected):
-        judge.skip("control plane", "it runs on no node of the cluster, and is assumed to stay up")
+        judge.skipped("control plane", "it runs on no node of the cluster, and is assumed to stay up")
     for gap in gaps(source.snapshot):
-        judge.skip("the copy", gap)
+        judge.skipped("the copy", gap)

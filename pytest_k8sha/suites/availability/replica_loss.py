@@ -84,22 +84,22 @@ def lose_replicas(
     for target in observed:
         service = subject(target.service)
         if not target.service["spec"].get("selector"):  # a missing selector matches no pods, not all pods
-            judge.unsure(target.subject, f"{service} has no selector, so its pods are unknown")
+            judge.inconclusive(target.subject, f"{service} has no selector, so its pods are unknown")
             continue
         pods = sorted(filter(is_serving, _pods(cluster, target.service)), key=lambda p: str(p["metadata"]["name"]))
         if not pods:
-            judge.unsure(target.subject, f"{service} has no ready pod to stop")
+            judge.inconclusive(target.subject, f"{service} has no ready pod to stop")
             continue
         sequences.append(ReplicaSequence(target, pods))
         if len(pods) > MAX_PODS:
-            judge.skip(target.subject, f"only {MAX_PODS} of {len(pods)} pods of {service} are stopped")
+            judge.skipped(target.subject, f"only {MAX_PODS} of {len(pods)} pods of {service} are stopped")
     for turn in range(MAX_PODS):
         pending = [sequence for sequence in sequences if turn < len(sequence.pods)]
         sequences = [sequence for sequence in pending if sequence.whole(cluster, turn)]
         for sequence in pending:
             if sequence not in sequences:
                 reason = f"{subject(sequence.asked.service)} has not recovered, so no more pods are stopped"
-                judge.unsure(sequence.asked.subject, reason)
+                judge.inconclusive(sequence.asked.subject, reason)
         if sequences:
             _lose(cluster, judge, sequences, turn, threshold, loss)
 
@@ -121,7 +121,7 @@ def _lose(
             try:
                 running.append((sequence, measurement.add_probe(probe)))
             except Inconclusive as error:
-                judge.unsure(sequence.asked.subject, error.problem)
+                judge.inconclusive(sequence.asked.subject, error.problem)
         if not running:
             return
         measurement.await_baseline()
@@ -144,7 +144,7 @@ def _lose(
             description = f"{sequence.asked.subject} without pod {turn + 1} of {len(sequence.pods)}"
             probe.judge(judge, description, name=str(sequence.asked.subject), about=ref_of(sequence.asked.subject))
         else:
-            judge.unsure(sequence.asked.subject, f"the pod of {subject(sequence.asked.service)} was already gone")
+            judge.inconclusive(sequence.asked.subject, f"the pod of {subject(sequence.asked.service)} was already gone")
 
 
 def _pods(cluster: Cluster, service: Object) -> list[Object]:

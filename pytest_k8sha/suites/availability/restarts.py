@@ -57,7 +57,7 @@ class Restarts:
             try:
                 judge.add(rule(pod))
             except (Inconclusive, RequestError) as error:
-                judge.unsure(pod.workload, str(error))
+                judge.inconclusive(pod.workload, str(error))
         judge.add(self.skipped)
 
     def admission(self) -> Admission:

@@ -121,7 +121,7 @@ def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Invento
 def _judge_requests(judge: Judge, traffic: Traffic, updates: RolloutManager, started: Iterable[Rollout]) -> None:
     """Checks the requests during the rollouts that started. A workload without a rollout is inconclusive."""
     for workload, reason in updates.refused:
-        judge.unsure(workload, f"its template could not be changed: {reason}")
+        judge.inconclusive(workload, f"its template could not be changed: {reason}")
     traffic.touched = {str(rollout.workload) for rollout in started}
     traffic.judge(judge)
 
@@ -132,7 +132,7 @@ def _judge_stalled(judge: Judge, rollout: Rollout, states: Sequence[ClusterState
     if stalled is None:
         reasons = "; ".join(sorted({pod.trouble for pod in states[-1].of(rollout.workload) if pod.trouble}))
         observation = f"no new pod was seen to wait for {UNPULLABLE_IMAGE} while no old pod was terminating"
-        judge.unsure(rollout.workload, f"{observation}: {reasons or 'no pod reports a reason'}")
+        judge.inconclusive(rollout.workload, f"{observation}: {reasons or 'no pod reports a reason'}")
         return
     ready, reason = len(stalled.ready(rollout.workload)), rollout.pods_without_image(stalled)[0].trouble
     judge.that(
@@ -150,10 +150,10 @@ def _judge_completion(judge: Judge, rollout: Rollout, action: str, threshold: Tr
     rule = f"an update or a rollback completes within {threshold.within:g} s ({threshold.source})"
     if rollout.ended is None:
         observation = f"the {action} was not complete after {rollout.seconds:.0f} s: {rollout.why}"
-        judge.bad(rollout.workload, seen=observation, rule=rule, code=f"rollout-timeout:{action}")
+        judge.failed(rollout.workload, seen=observation, rule=rule, code=f"rollout-timeout:{action}")
         return
     judge.measure(f"{action} of {rollout.workload}", round(rollout.seconds, 2), "s")
-    judge.ok(rollout.workload, f"the {action} took {rollout.seconds:.1f} s")
+    judge.passed(rollout.workload, f"the {action} took {rollout.seconds:.1f} s")
 
 
 def _select_workloads(
@@ -165,7 +165,7 @@ def _select_workloads(
     served = {str(frontend.workload) for frontend in frontends}
     for workload in inventory.scalable:
         if reason := skip_reason(workload) or ("" if str(workload) in served else NO_FRONT):
-            judge.skip(workload, reason)
+            judge.skipped(workload, reason)
         else:
             chosen.append(workload)
     names = {str(workload) for workload in chosen}

@@ -161,11 +161,11 @@ def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:
         workload = inventory.indexes.by_name.get(f"{target['kind']} {meta['namespace']}/{target['name']}")
         frontend = next(iter(service_frontends.of(inventory, workload)), None) if workload else None
         if not _targets(scaler):
-            judge.skip(scaler, "it does not scale on CPU utilization, so requests cannot trigger it")
+            judge.skipped(scaler, "it does not scale on CPU utilization, so requests cannot trigger it")
         elif workload is not None and not workload.replicas:
-            judge.skip(scaler, "its target is scaled to 0")
+            judge.skipped(scaler, "its target is scaled to 0")
         elif workload is None or frontend is None:
-            judge.unsure(scaler, "no Service routes to its workload, so it cannot be put under load")
+            judge.inconclusive(scaler, "no Service routes to its workload, so it cannot be put under load")
         else:
             yield Scaled(scaler, workload, frontend)
 
@@ -177,9 +177,9 @@ def _can_scale_up(judge: Judge, autoscaler: Scaled) -> bool:
         observation = f"it does nothing: ScalingActive is not True: {autoscaler.inactive}"
         rule = "an autoscaler gets the metrics of its pods"
         remedy = "check that a metrics server serves metrics.k8s.io, and set resource requests for every container"
-        judge.bad(name, seen=observation, rule=rule, remedy=remedy, code="scaling-inactive")
+        judge.failed(name, seen=observation, rule=rule, remedy=remedy, code="scaling-inactive")
     elif autoscaler.before >= autoscaler.most:
-        judge.unsure(name, f"it is already at maxReplicas ({autoscaler.before}): find out why before adding load")
+        judge.inconclusive(name, f"it is already at maxReplicas ({autoscaler.before}): find out why before adding load")
     else:
         return True
     return False
@@ -209,7 +209,7 @@ def _judge(judge: Judge, autoscaler: Scaled, threshold: TrialThreshold) -> None:
     rule = f"load adds replicas within {limit:g} s ({threshold.source}), and they are removed when it ends"
     if autoscaler.risen.hi is None and autoscaler.load <= 1.1:
         annotation = f"the annotation {service_frontends.LOAD} of {autoscaler.front}"
-        judge.unsure(name, f"{load}: too little load; set {annotation} to a request rate that loads its pods")
+        judge.inconclusive(name, f"{load}: too little load; set {annotation} to a request rate that loads its pods")
         return
     scale_up = MeasuredDuration.until(autoscaler.risen, name, "load", "more replicas", limit, f"{name} adds a replica")
     rise = autoscaler.risen.describe(f"scaled above {autoscaler.before} ready replicas")

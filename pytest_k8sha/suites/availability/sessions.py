@@ -113,7 +113,7 @@ def _session(judge: Judge, state: ClusterState, frontend: ServiceFrontend, probe
     instance, affine_pod = answering_pod(state, frontend, probe)
     if not affine_pod:
         remedy = f"specify the location with the annotation {service_frontends.INSTANCE}"
-        judge.unsure(frontend, f"its responses do not identify the pod ({instance[:60] or 'nothing'}): {remedy}")
+        judge.inconclusive(frontend, f"its responses do not identify the pod ({instance[:60] or 'nothing'}): {remedy}")
         return None
     other_pods = sorted(p.name for p in state.ready(frontend.workload) if p.name != affine_pod)
     return ClientSession(frontend, probe, affine_pod, instance, other_pods)
@@ -132,7 +132,7 @@ def _await_responses(judge: Judge, session: ClientSession) -> bool:
             accept=lambda count: count >= MIN_RESPONSES,
         )
     except WaitTimeout as error:
-        judge.unsure(session.front, f"too few responses to show session affinity: {error.problem}")
+        judge.inconclusive(session.front, f"too few responses to show session affinity: {error.problem}")
         return False
     return True
 
@@ -142,7 +142,9 @@ def _recovered(judge: Judge, state: ClusterState, session: ClientSession) -> boo
     workload = session.front.workload
     complete = len(state.ready(workload)) >= workload.replicas
     if not complete:
-        judge.unsure(session.front, f"another pod of {workload} did not come back, so the client's pod was not deleted")
+        judge.inconclusive(
+            session.front, f"another pod of {workload} did not come back, so the client's pod was not deleted"
+        )
     return complete
 
 
@@ -161,7 +163,7 @@ def _judge(judge: Judge, recorder: StateRecorder, session: ClientSession, lost: 
     ready = _ready_until(recorder, session, lost[0])
     before = [sample.instance for sample in answered if sample.done <= ready]
     if other_instances := sorted({*before} - {session.said}):
-        judge.bad(
+        judge.failed(
             session.front,
             seen=f"{sum(instance != session.said for instance in before)} of {len(before)} requests of one client were "
             f"answered by {', '.join(other_instances)}, while its pod {session.home} stayed ready",
@@ -172,12 +174,12 @@ def _judge(judge: Judge, recorder: StateRecorder, session: ClientSession, lost: 
         return
     if any(sample.instance != session.said for sample in answered if ready < sample.done <= lost[0]):
         reason = f"its client moved to another pod when {session.home} became unready, which no fault had caused"
-        judge.unsure(session.front, reason)
+        judge.inconclusive(session.front, reason)
         return
     after = dropwhile(lambda instance: instance == session.said, [s.instance for s in answered if s.sent >= lost[1]])
     successors = list(dict.fromkeys(after))
     if not session.others:
-        judge.unsure(session.front, f"{session.home} was its only ready pod: session affinity cannot be shown")
+        judge.inconclusive(session.front, f"{session.home} was its only ready pod: session affinity cannot be shown")
         return
     judge.that(
         len(successors) <= 1,

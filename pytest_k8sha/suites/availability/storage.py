@@ -73,9 +73,9 @@ def report_problems(judge: Judge, resource: Object, problems: Iterable[Problem],
     """Records one finding with all problems of an object. ``summary`` describes an object that has none."""
     combined = combine(problems, judge.remedy)
     if not combined:
-        judge.ok(subject(resource), summary, about=resource)
+        judge.passed(subject(resource), summary, about=resource)
     for problem in combined:
-        judge.bad(subject(resource), seen=str(problem), remedy=problem.remedy, code=problem.code, about=resource)
+        judge.failed(subject(resource), seen=str(problem), remedy=problem.remedy, code=problem.code, about=resource)
 
 
 @check(

@@ -120,7 +120,7 @@ class ServerLossTrial:
                         break
             if len(lost) == 1:
                 reason = "one lost server already stops requests" if victims[1:] else "it has too few servers"
-                self._judge.skip(Subject(f"{self._store}: {PHASES[1]}", self._store), reason)
+                self._judge.skipped(Subject(f"{self._store}: {PHASES[1]}", self._store), reason)
             helper_pods.wait_for(cluster, lost, what="the servers are ready again", timeout=RESTART_TIMEOUT)
             self._judge_restart()
         for operation, samples in self._samples.items():
@@ -149,14 +149,14 @@ class ServerLossTrial:
             if has_quorum or len(lost) == 1:
                 remedy = self._remedies.routing if has_quorum else self._remedies.quorum
                 code = f"{'unavailable' if has_quorum else 'no-quorum'}:{operation}"
-                self._judge.bad(subject, seen=observation, remedy=remedy, code=code)
+                self._judge.failed(subject, seen=observation, remedy=remedy, code=code)
                 failed = True
             else:
-                self._judge.ok(subject, f"{observation}, so this is correct")
+                self._judge.passed(subject, f"{observation}, so this is correct")
         if margins["reads"][0]:
             self._verify(phase)
         else:
-            self._judge.skip(Subject(f"{self._store}: objects, {phase}", self._store), margins["reads"][1])
+            self._judge.skipped(Subject(f"{self._store}: objects, {phase}", self._store), margins["reads"][1])
         return not failed
 
     def _judge_restart(self) -> None:
@@ -167,7 +167,7 @@ class ServerLossTrial:
             if not self._has_recovered(subject, ready, operation):
                 observation = f"{operation} still failed {self._limit:g} s after all servers were ready again"
                 remedy = self._remedies.durability
-                self._judge.bad(subject, seen=observation, remedy=remedy, code=f"not-recovered:{operation}")
+                self._judge.failed(subject, seen=observation, remedy=remedy, code=f"not-recovered:{operation}")
 
     def _has_recovered(self, subject: str, fault: Fault, operation: str) -> bool:
         """Returns whether requests succeed again, and if so compares the time that this took with the limit."""
@@ -195,7 +195,7 @@ class ServerLossTrial:
         subject, remedy = Subject(f"{self._store}: objects, {phase}", self._store), self._remedies.durability
         if error:
             observation = f"acknowledged objects could not be read for {self._limit:g} s: {error}"
-            self._judge.bad(subject, seen=observation, remedy=remedy, code="objects-unreadable")
+            self._judge.failed(subject, seen=observation, remedy=remedy, code="objects-unreadable")
             return
         loss = self._ledger.with_outcomes_of({*numbers}).compare(records)
         self._judge.measure(f"{subject}: lost or altered", len(loss.lost) + len(loss.corrupt), "objects")

@@ -74,7 +74,7 @@ def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
         preferred = {(kind.api_version, kind.plural) for kind in cluster.client.discovery.preferred}
         judge.add(api_usage.in_requests(upgrade, metrics, preferred))
     else:
-        record = judge.unsure if served else judge.skip
+        record = judge.inconclusive if served else judge.skipped
         record(ObjectRef.for_name(api_usage.METRIC), f"clients that only read are not checked: {reason}")
 
 
@@ -147,10 +147,10 @@ def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)
     judge.add(node_labels.dependants(upgrade))
     if upgrade.snapshot["nodes"] and not upgrade.original_nodes:
-        judge.skip("labels that were set by hand", "a copy does not show them all; check the source cluster too")
+        judge.skipped("labels that were set by hand", "a copy does not show them all; check the source cluster too")
 
 
 def _require_tables(judge: Judge, upgrade: Upgrade) -> None:
     if upgrade.target > versions.NEWEST:
         reason = f"removals are known only up to 1.{versions.NEWEST}; update pytest-k8sha"
-        judge.unsure(ObjectRef.for_name(f"Kubernetes 1.{upgrade.target}"), reason)
+        judge.inconclusive(ObjectRef.for_name(f"Kubernetes 1.{upgrade.target}"), reason)

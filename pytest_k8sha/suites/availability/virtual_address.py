@@ -188,18 +188,18 @@ def judge_state(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading])
     for host in last.stopped:
         proxy = ObjectRef.for_name(f"proxy on {host}")
         remedy = "start it; if it runs, correct the command `running` in the plan"
-        judge.bad(proxy, seen="it does not run", remedy=remedy, code="proxy-not-running")
+        judge.failed(proxy, seen="it does not run", remedy=remedy, code="proxy-not-running")
     for host, error in last.errors.items():
-        judge.unsure(ObjectRef.for_name(f"host {host}"), f"could not be read: {error}")
+        judge.inconclusive(ObjectRef.for_name(f"host {host}"), f"could not be read: {error}")
     if _has_two_holders(judge, hosts, readings) or last.errors:
         return ""
     if not any(reading.holders for reading in readings):
         remedy = f"check that {hosts.system.name} runs, and that the plan has the address and all hosts"
-        judge.bad(subject, seen="no host holds it", remedy=remedy, code="no-holder")
+        judge.failed(subject, seen="no host holds it", remedy=remedy, code="no-holder")
     elif len(last.holders) != 1 or any(reading.holders != last.holders for reading in readings):
-        judge.unsure(subject, "it moved while the hosts were read")
+        judge.inconclusive(subject, "it moved while the hosts were read")
     else:
-        judge.ok(subject, f"only {last.holders[0]} holds it")
+        judge.passed(subject, f"only {last.holders[0]} holds it")
         return "" if last.stopped else last.holders[0]
     return ""
 
@@ -209,7 +209,7 @@ def _has_two_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Read
     if seconds > HANDOVER:
         observation = f"{' and '.join(holders)} held it at the same time, for {seconds:.1f} s or more"
         subject = ObjectRef.for_name(f"virtual address {hosts.plan.address}")
-        judge.bad(subject, seen=observation, remedy=hosts.system.if_shared, code="two-holders")
+        judge.failed(subject, seen=observation, remedy=hosts.system.if_shared, code="two-holders")
     return seconds > HANDOVER
 
 
@@ -233,7 +233,7 @@ def check_move(
     """Stops the proxy of the holder, and starts it again. The address may then move back, which is measured too."""
     hosts, limit = _hosts(cluster, federation_plan), goals["api"]
     if not (holder := judge_state(judge, hosts, _observe(hosts))):
-        judge.skip("the move of the address", "no proxy was stopped, because the hosts are not in a safe state")
+        judge.skipped("the move of the address", "no proxy was stopped, because the hosts are not in a safe state")
         return
     # The probe succeeds only if the address leads to this cluster, so the hosts of another one are never touched.
     target = apiread(cluster, url=hosts.plan.url, server_name=SERVER_NAME)
@@ -252,9 +252,9 @@ def check_move(
     subject = ObjectRef.for_name(f"API at {hosts.plan.address} after its proxy was stopped")
     if holder in stopped.holders:
         observation = f"the address stayed on {holder} for {stopped.began - fault.start:.0f} s without a proxy"
-        judge.bad(subject, seen=observation, remedy=hosts.system.if_not_moved, code="address-not-moved")
+        judge.failed(subject, seen=observation, remedy=hosts.system.if_not_moved, code="address-not-moved")
     elif stopped.errors:
-        judge.unsure(subject, f"the new holder is unknown, because {', '.join(stopped.errors)} could not be read")
+        judge.inconclusive(subject, f"the new holder is unknown, because {', '.join(stopped.errors)} could not be read")
     else:
         remedy = f"{hosts.system.if_not_moved}; check that the proxy of every host reaches the API servers"
         _judge_time(judge, subject, outage.recovery_of(fault), limit, remedy)
@@ -269,9 +269,11 @@ def _judge_time(judge: Judge, subject: ObjectRef, seconds: Interval, limit: floa
     if seconds.bounded:
         thresholds.within(judge, str(subject), seconds, limit, remedy, about=subject, outage=True)
     elif seconds.lo > limit:
-        judge.bad(subject, seen=f"requests still failed after {seconds.lo:.0f} s", remedy=remedy, code="not-recovered")
+        judge.failed(
+            subject, seen=f"requests still failed after {seconds.lo:.0f} s", remedy=remedy, code="not-recovered"
+        )
     else:
-        judge.unsure(subject, "the probe could not measure when requests succeeded again")
+        judge.inconclusive(subject, "the probe could not measure when requests succeeded again")
 
 
 def judge_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> None:
@@ -280,7 +282,7 @@ def judge_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading
     if _has_two_holders(judge, hosts, readings):
         return
     if gap > MAX_GAP:
-        judge.unsure(subject, f"the hosts could not be read for {gap:.0f} s")
+        judge.inconclusive(subject, f"the hosts could not be read for {gap:.0f} s")
     else:
         sequence = " → ".join(holders[0] for holders, _ in groupby(r.holders for r in readings if len(r.holders) == 1))
-        judge.ok(subject, f"{sequence}; never two in {len(readings)} readings, at most {gap:.1f} s apart")
+        judge.passed(subject, f"{sequence}; never two in {len(readings)} readings, at most {gap:.1f} s apart")

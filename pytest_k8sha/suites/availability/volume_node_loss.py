@@ -122,9 +122,9 @@ def lose_node(
                 if case := _start(cluster, judge, measurement, (namespace, name, node), other_nodes, folder):
                     cases.append(case)
             except NotEvaluated as error:
-                judge.skip(ref, str(error))
+                judge.skipped(ref, str(error))
             except K8shaError as error:
-                judge.unsure(ref, str(error))
+                judge.inconclusive(ref, str(error))
         if cases:
             clock.pause(BASELINE)
             _run(cluster, judge, cases, node, limit)
@@ -164,7 +164,7 @@ def _start(
         store = stack.enter_context(volume_store(cluster, *where))
         volume = cluster.resource("v1", "PersistentVolume").get(store.claim()["spec"]["volumeName"])
         if not any(can_mount(volume, other) for other in other_nodes):
-            judge.bad(
+            judge.failed(
                 store,
                 seen=f"its volume is bound to node {node}: the nodeAffinity of the PersistentVolume matches no other "
                 "node that accepts pods, so the data is unavailable while that node is down; no node was stopped",
@@ -210,7 +210,7 @@ def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: f
                 steps = describe_steps(node, noticed - fault.start, tainted_after, is_held=case.is_held)
                 _judge(judge, case, fault, steps, limit)
             except K8shaError as error:
-                judge.unsure(case.store, str(error))
+                judge.inconclusive(case.store, str(error))
 
 
 def describe_steps(node: str, noticed_after: float, tainted_after: float | None, *, is_held: bool) -> str:
@@ -238,7 +238,7 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
             raise Inconclusive(f"no replacement pod was created: {store.events()}")
         if not waiting:
             store.read()  # raises if it is exec that fails, and not the volume
-        judge.bad(
+        judge.failed(
             store,
             seen=f"the volume accepted no writes on another node within {limit:g} s "
             f"({store.events() or waiting or 'it is mounted'}). {steps}",
@@ -248,7 +248,7 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
         )
         return
     nodes = ", ".join(pod["spec"]["nodeName"] for pod in pods if is_serving(pod))
-    judge.ok(store, f"the volume accepts writes on {nodes}. {steps}")
+    judge.passed(store, f"the volume accepts writes on {nodes}. {steps}")
     subject = f"{store}: time until the data is back"
     remedy = "find the slow step in the events of the pod and the logs of the CSI driver"
     thresholds.within(judge, subject, recovery, limit, remedy, name=str(store), about=store, outage=True)

@@ -99,7 +99,7 @@ def _judge_class(
         if bound.hi is not None:
             _judge_content(cluster, judge, subject, pods, _pod(namespace, image, claim))
     except NotEvaluated as error:
-        judge.unsure(subject, error.problem)
+        judge.inconclusive(subject, error.problem)
     finally:
         escape_pods.remove(cluster, pods)
         claims.delete(claim["metadata"]["name"], namespace)
@@ -111,7 +111,7 @@ def _judge_content(cluster: Cluster, judge: Judge, subject: ObjectRef, pods: lis
     (first,) = escape_pods.await_ready(cluster, pods)
     result = escape_pods.call(cluster.client, first, "mounttest", f"--new_file_0644={PLACE}/{file_name}")
     if result.code:
-        judge.unsure(subject, f"a pod could not write to its volume: {result.stdout[:200]}")
+        judge.inconclusive(subject, f"a pod could not write to its volume: {result.stdout[:200]}")
         return
     escape_pods.remove(cluster, pods)
     # The node affinity of a volume takes precedence over this preference.

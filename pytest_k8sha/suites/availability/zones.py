@@ -72,7 +72,7 @@ def lose(
         ready = before.ready(workload)
         survivors = [pod for pod in ready if pod.node not in nodes]
         if str(workload) not in touched:
-            judge.skip(workload, f"none of its {len(ready)} ready pods was in {domain}")
+            judge.skipped(workload, f"none of its {len(ready)} ready pods was in {domain}")
             continue
         scale_up = shared_claims.qualified(workload, "run two or more replicas") + "; " if workload.replicas < 2 else ""
         judge.that(

@@ -68,7 +68,7 @@ def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> 
     for name in names:
         if (answer := answers.get(name)) is None or isinstance(answer, Exception):
             reason = f"could not be read: {answer or f'no response within {READ_TIMEOUT:g} s'}"
-            judge.unsure(ClusterSubject(name), reason)
+            judge.inconclusive(ClusterSubject(name), reason)
         else:
             results[name] = answer
     return results
@@ -94,7 +94,7 @@ def judge_connected(judge: Judge, clusters: Mapping[str, Addressing], plan: Plan
         pair = ObjectRef.for_name(f"clusters {first} and {second}")
         networks = list(_networks(clusters, first, second, plan))
         if not networks:
-            judge.skip(pair, "no connection is known; declare one under `networks` in the federation plan")
+            judge.skipped(pair, "no connection is known; declare one under `networks` in the federation plan")
             continue
         routed = {purpose for _, purposes in networks for purpose in purposes}
         connection = f"connected by {' and '.join(sorted({name for name, _ in networks}))}"
@@ -107,11 +107,11 @@ def judge_connected(judge: Judge, clusters: Mapping[str, Addressing], plan: Plan
         unknown += [*clusters[first].invalid, *clusters[second].invalid]
         if overlaps:
             texts = [f"the {a} of {first} overlaps the {b} of {second}" for a, b in overlaps]
-            judge.bad(pair, seen=f"{connection}, but {_listed(texts)}", code=_code(overlaps))
+            judge.failed(pair, seen=f"{connection}, but {_listed(texts)}", code=_code(overlaps))
         elif unknown:
-            judge.unsure(pair, unknown[0])
+            judge.inconclusive(pair, unknown[0])
         else:
-            judge.ok(pair, f"{connection}; no routed range ({', '.join(sorted(routed))}) overlaps another")
+            judge.passed(pair, f"{connection}; no routed range ({', '.join(sorted(routed))}) overlaps another")
     if not judge.findings:
         raise NotEvaluated("there is only one cluster")
 
@@ -153,14 +153,14 @@ def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
     for name, addressing in clusters.items():
         label, nouns = ClusterSubject(name), [NOUNS[purpose] for purpose in NOUNS if purpose in addressing.purposes]
         if overlaps := address_ranges.overlaps_within(addressing.ranges):
-            judge.bad(label, seen=_listed([f"the {a} overlaps the {b}" for a, b in overlaps]), code=_code(overlaps))
+            judge.failed(label, seen=_listed([f"the {a} overlaps the {b}" for a, b in overlaps]), code=_code(overlaps))
         elif addressing.invalid:
-            judge.unsure(label, addressing.invalid[0])
+            judge.inconclusive(label, addressing.invalid[0])
         elif len(nouns) < 2:
             missing = "pod" if "pods" not in addressing.purposes else "Service"
-            judge.skip(label, f"its {missing} range is unknown; {DECLARE}")
+            judge.skipped(label, f"its {missing} range is unknown; {DECLARE}")
         else:
-            judge.ok(label, f"no overlap between its {' and '.join(nouns)}")
+            judge.passed(label, f"no overlap between its {' and '.join(nouns)}")
 
 
 @_check(

@@ -127,12 +127,12 @@ def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     """Checks that each endpoint returns the expected response every time."""
     for result in visits:
         if result.replies is None:
-            judge.unsure(result.endpoint.ref, result.endpoint.problem)
+            judge.inconclusive(result.endpoint.ref, result.endpoint.problem)
             continue
         worst = result.replies.worst
         outcome = f"{worst.outcome}: {worst.detail}" if worst.detail else str(worst.outcome)
         if worst.outcome is Outcome.MISSED:
-            judge.unsure(result.endpoint.ref, outcome)
+            judge.inconclusive(result.endpoint.ref, outcome)
         else:
             code = f"endpoint-failed:{worst.outcome}"
             judge.that(worst.outcome is Outcome.OK, result.endpoint.ref, seen=outcome, code=code)
@@ -153,7 +153,7 @@ def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     inconclusive."""
     for result in visits:
         if result.replies is None or result.replies.worst.outcome is not Outcome.OK:
-            judge.unsure(result.endpoint.ref, "its requests did not succeed, so no latency was measured")
+            judge.inconclusive(result.endpoint.ref, "its requests did not succeed, so no latency was measured")
             continue
         took, allowed = result.replies.latency, result.endpoint.within
         latencies = [reply.seconds for reply in result.replies]

@@ -54,13 +54,13 @@ def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str
                 if not isinstance(problem, Problem) and problem.severity == "note":
                     continue
                 message = str(problem) if isinstance(problem, Problem) else problem.seen
-                judge.bad(obj, seen=message, remedy=problem.remedy, code=problem.code, namespace=namespace)
+                judge.failed(obj, seen=message, remedy=problem.remedy, code=problem.code, namespace=namespace)
         except NoStatus as reason:
-            judge.unsure(obj, str(reason))
+            judge.inconclusive(obj, str(reason))
         except Skipped as reason:
-            judge.skip(obj, str(reason))
+            judge.skipped(obj, str(reason))
         if len(judge.findings) == before:
-            judge.ok(obj, "no problems found")
+            judge.passed(obj, "no problems found")
 
 
 def unmet(obj: Object, *types: str, remedy: str = "") -> Iterator[Problem]:

@@ -173,7 +173,7 @@ def judge_time(
     if not after.bounded:
         description = f"not done after {after.lo:.1f} s, {limit:g} s allowed: {arrival.lacks}{note}"
     if (verdict := arrival.verdict(limit)) is Verdict.INCONCLUSIVE:
-        judge.unsure(step, arrival.problem or description)
+        judge.inconclusive(step, arrival.problem or description)
     else:
         judge.that(verdict is Verdict.PASSED, step, seen=description, code=code, remedy=remedy)
     return after.bounded

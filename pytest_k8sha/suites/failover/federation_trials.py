@@ -81,7 +81,9 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
                 return
             for name, problem in _first_problem(sample, sample.difference).items():
                 if problem:
-                    judge.bad(f"{step} in cluster {name}", seen=f"it was right, and then {problem}", code="not-steady")
+                    judge.failed(
+                        f"{step} in cluster {name}", seen=f"it was right, and then {problem}", code="not-steady"
+                    )
 
 
 @_placement_trial(
@@ -236,13 +238,13 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
         for name, arrival in arrivals.items():
             subject = f"replacing a pod without the hub in cluster {name}"
             if judge_time(judge, subject, arrival, sample.plan.propagation.within, "needs-hub") and problems[name]:
-                judge.bad(subject, seen=f"the pod was replaced, and then {problems[name]}", code="not-steady")
+                judge.failed(subject, seen=f"the pod was replaced, and then {problems[name]}", code="not-steady")
         began = sample.submit(placement, 2, runs=True)
         _judge_each(judge, sample, "a change after the hub's return", sample.difference, began, "hub-not-back")
         for name, uid in uids().items():
             if uid != before[name]:
                 observation = "its Deployment was deleted during or after the outage of the hub"
-                judge.bad(ClusterSubject(name), seen=observation, code="recreated")
+                judge.failed(ClusterSubject(name), seen=observation, code="recreated")
 
 
 @_placement_trial(

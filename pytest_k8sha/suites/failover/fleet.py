@@ -79,7 +79,7 @@ def quick(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, "version and latency"):
         delay = status.delay
         if delay is None:
-            judge.unsure(_subject(status), "no latency was measured")
+            judge.inconclusive(_subject(status), "no latency was measured")
             continue
         judge.measure(f"latency of {status.name}", delay, "s", min(status.latency), max(status.latency))
         observation = f"answers in {1000 * delay:.0f} ms, {1000 * SLOW:.0f} ms allowed"
@@ -124,9 +124,9 @@ def ready(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, NODES, has_problem=lambda s: s.not_ready):
         for node, transition in status.transitional.items():
             reason = f"it is not ready because it is {transition}"
-            judge.skip(f"Node {node} of {_subject(status)}", reason, about=ObjectRef("Node", node))
+            judge.skipped(f"Node {node} of {_subject(status)}", reason, about=ObjectRef("Node", node))
         if not status.nodes:
-            judge.unsure(_subject(status), f"it has no {'ready ' if status.transitional else ''}node")
+            judge.inconclusive(_subject(status), f"it has no {'ready ' if status.transitional else ''}node")
             continue
         summary = f"{len(status.not_ready)} of {len(status.nodes)} nodes are not ready: {', '.join(status.not_ready)}"
         observation = summary if status.not_ready else f"{len(status.nodes)} nodes are ready"
@@ -153,9 +153,9 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, ""):
         user = status.short_lived_user
         if user and (len(fleet_state.sights) == 1 or user.startswith(_OWN_ACCOUNTS)):
-            judge.skip(_subject(status), "this run uses a token that was issued for at most a day")
+            judge.skipped(_subject(status), "this run uses a token that was issued for at most a day")
         elif status.ends is None:
-            judge.skip(_subject(status), f"its credentials have no expiry date: {status.credentials or status.sort}")
+            judge.skipped(_subject(status), f"its credentials have no expiry date: {status.credentials or status.sort}")
         else:
             left = status.ends - now
             summary = f"the {status.credentials} expires in {left / 3600:.1f} h, {SOON / 3600:.0f} h are required"
@@ -180,7 +180,7 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, "certificate"):
         if status.serves is None:
-            judge.skip(_subject(status), "the connection does not use TLS")
+            judge.skipped(_subject(status), "the connection does not use TLS")
             continue
         summary = f"its certificate expires in {(status.serves - now) / 3600:.1f} h, {SOON / 3600:.0f} h are required"
         judge.that(status.serves - now >= SOON, _subject(status), seen=summary, code="certificate-expires")
@@ -225,14 +225,14 @@ def check_load_balancers(fleet_overview: Overview, judge: Judge) -> None:
 def addressed(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, "load balancers"):
         if not status.balancers:
-            judge.skip(_subject(status), "it has no load balancer")
+            judge.skipped(_subject(status), "it has no load balancer")
         elif not status.addressless:
-            judge.ok(_subject(status), f"{status.balancers} have an address")
+            judge.passed(_subject(status), f"{status.balancers} have an address")
         for path in status.addressless:
             namespace, _, name = path.partition("/")
             service = Subject(f"Service {path} on {_subject(status)}", ObjectRef("Service", name, namespace, "v1"))
             code = f"load-balancer-pending:{path}"
-            judge.bad(service, seen="its load balancer has no address", name=str(_subject(status)), code=code)
+            judge.failed(service, seen="its load balancer has no address", name=str(_subject(status)), code=code)
 
 
 @_check(
@@ -257,7 +257,7 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
         measured = [status for status in statuses if resource in status.share]
         for status in statuses:
             if status not in measured:
-                judge.unsure(_subject(status), f"its nodes report no allocatable {resource}")
+                judge.inconclusive(_subject(status), f"its nodes report no allocatable {resource}")
         require_two_clusters(measured)
         low, high = min(measured, key=lambda s: s.share[resource]), max(measured, key=lambda s: s.share[resource])
         most, least = high.share[resource], low.share[resource]
@@ -309,11 +309,11 @@ def readable_clusters(
     inconclusive, with the reason."""
     for status in fleet_state.sights:
         if not status.answers:
-            judge.unsure(_subject(status), f"did not answer: {status.failure}")
+            judge.inconclusive(_subject(status), f"did not answer: {status.failure}")
             continue
         unread = [status.unread[part] for part in parts if part in status.unread]
         if unread and not has_problem(status):
-            judge.unsure(_subject(status), f"could not be read: {unread[0]}")
+            judge.inconclusive(_subject(status), f"could not be read: {unread[0]}")
         else:
             yield status
 

@@ -54,25 +54,25 @@ def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dic
     reachable = {name: fleet_state.clusters[name] for name in names if name in fleet_state.clusters}
     read = drift.gather(reachable, set_plan.wanted, set_plan.namespace, set_plan.labels)
     for name, problem in read.problems.items():
-        judge.unsure(ObjectRef.for_name(f"{object_set} in {name}"), str(problem))
+        judge.inconclusive(ObjectRef.for_name(f"{object_set} in {name}"), str(problem))
     if len(read.objects) < 2:
-        judge.unsure(object_set, "fewer than two clusters could be read")
+        judge.inconclusive(object_set, "fewer than two clusters could be read")
         return []
     try:
         differences = drift.compare(read.objects, set_plan.meant)
     except Inconclusive as error:
-        judge.unsure(object_set, str(error))
+        judge.inconclusive(object_set, str(error))
         return []
     for override in drift.idle(read.objects, set_plan.meant):
-        judge.unsure(object_set, f"the override {override} matches no object")
+        judge.inconclusive(object_set, f"the override {override} matches no object")
     first = next(iter(read.objects))
     for name, objects in read.objects.items():
         by_object = grouped((difference.key, difference) for difference in differences if difference.cluster == name)
         for key, details in by_object.items():
             code = cause_code("object-differs", (detail.path or detail.how for detail in details))
             description = "; ".join(detail.seen for detail in details)
-            judge.bad(f"{details[0].subject} in {name}", seen=description, code=code, about=key)
+            judge.failed(f"{details[0].subject} in {name}", seen=description, code=code, about=key)
         if not by_object:
             observation = f"{len(objects)} objects" + (f", as in {first}" if name != first else "")
-            judge.ok(f"{object_set} in {name}", observation)
+            judge.passed(f"{object_set} in {name}", observation)
     return [{"set": set_plan.name, **difference.as_dict()} for difference in differences]

@@ -36,7 +36,7 @@ def current(judge: Judge, fleet_state: Overview) -> None:
         if status.speaks:
             statuses.append(status)
         else:
-            judge.unsure(ClusterSubject(status.name), f"its version cannot be read: {status.spoken!r}")
+            judge.inconclusive(ClusterSubject(status.name), f"its version cannot be read: {status.spoken!r}")
     require_two_clusters(statuses)
     newest = max(statuses, key=lambda s: s.speaks)
     for status in statuses:
@@ -60,7 +60,7 @@ def fitting(judge: Judge, fleet_state: Overview) -> None:
         summary = ", ".join(f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items())
         versions_known = minor(status.version) and status.kubelets and all(map(minor, status.kubelets))
         if not versions_known and not status.misfits:
-            judge.unsure(ClusterSubject(status.name), "the API server, or a kubelet, reports no version")
+            judge.inconclusive(ClusterSubject(status.name), "the API server, or a kubelet, reports no version")
             continue
         observation = f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}"
         judge.that(not status.misfits, ClusterSubject(status.name), seen=observation, code="kubelet-version-skew")

@@ -65,7 +65,7 @@ def failover_trials(peers: Sequence[Cluster], testbed: Testbed, judge: Judge) ->
                 raise NotEvaluated(f"the impact ceiling of {peer.name} is {peer.ceiling}; the trial needs exercise")
             failover_trial(local, remote, judge)
         except NotEvaluated as reason:
-            judge.skip(_subject(local, remote), str(reason))
+            judge.skipped(_subject(local, remote), str(reason))
 
 
 def failover_trial(local: Testbed, remote: Testbed, judge: Judge) -> None:
@@ -108,7 +108,7 @@ def judge_move(judge: Judge, subject: str, caller: Caller, server: str, change: 
         thresholds.within(judge, subject, (Interval(earliest, latest) - change).at_least(0.0), limit, outage=True)
     else:
         observation = f"after {limit:g} s, requests still did not all go to pod {server}: {summary(replies)}"
-        judge.bad(subject, seen=observation, code="traffic-not-moved")
+        judge.failed(subject, seen=observation, code="traffic-not-moved")
     return bool(latest)
 
 

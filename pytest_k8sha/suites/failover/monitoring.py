@@ -52,13 +52,13 @@ def check_fresh_data(monitoring: Monitoring, judge: Judge) -> None:
         if (age := ages.seconds.get(cluster.value)) is None:
             values = ", ".join(sorted(filter(None, ages.seconds))[:10]) or "none"
             problem = f"the server has no current data with {plan.label}={cluster.value}; values with data: {values}"
-            judge.bad(ClusterSubject(name), seen=problem, code="no-data")
+            judge.failed(ClusterSubject(name), seen=problem, code="no-data")
         else:
             judge.measure(f"age of the data of {name}", round(age, 2), "s")
             description = f"its newest sample is {age:.1f} s old, and {limit:g} s are allowed"
             judge.that(age <= limit, ClusterSubject(name), seen=description, code="stale-data")
     for warning in ages.warnings:
-        judge.unsure(ObjectRef.for_name(plan.server.url), f"the response may be incomplete: {warning}")
+        judge.inconclusive(ObjectRef.for_name(plan.server.url), f"the response may be incomplete: {warning}")
 
 
 @check(
@@ -85,7 +85,7 @@ def check_lost_cluster(monitoring: Monitoring, judge: Judge) -> None:
         raise NotEvaluated("the monitoring plan defines the loss of no cluster", remedy=remedy)
     for name, cluster in clusters.items():
         if cluster.loss is None:
-            judge.skip(ClusterSubject(name), "the monitoring plan does not define its loss")
+            judge.skipped(ClusterSubject(name), "the monitoring plan does not define its loss")
             continue
         record = cluster_loss.lose(monitoring.clusters[name], cluster, monitoring.plan, monitoring.folder)
         judge_loss(judge, ClusterSubject(name), record, monitoring.plan.objectives)
@@ -97,23 +97,25 @@ def judge_loss(judge: Judge, subject: ClusterSubject | str, record: LossRecord, 
     last, fired = record.during[-1], record.time_to_alert()
     # A sample that is scraped while the fault is injected may arrive later, but none is scraped afterwards.
     if last.has_data_after((record.lost.hi + last.start) / 2):
-        judge.unsure(subject, "its data kept arriving during the fault; make `loss` stop its monitoring too")
+        judge.inconclusive(subject, "its data kept arriving during the fault; make `loss` stop its monitoring too")
         return
     if not record.raised:
         if fired.lo > objectives.fires:
             _report_silence(judge, subject, record)
         else:
-            judge.unsure(subject, f"the alerts could not be read during its loss: {'; '.join(last.rule_errors)}")
+            judge.inconclusive(subject, f"the alerts could not be read during its loss: {'; '.join(last.rule_errors)}")
         return
     names = ", ".join(sorted({alert.name for alert in record.raised}))
     remedy = "shorten the rule's `for`, the interval of its group, or the range in its expression"
     in_time = partial(within, judge, name=str(subject), about=ref_of(subject))
     in_time(f"{subject}: until {names} fires", fired, objectives.fires, remedy, code="alert-late")
     if last.alerts is None:
-        judge.unsure(subject, f"the alerts could not be read at the end of its loss: {'; '.join(last.rule_errors)}")
+        judge.inconclusive(
+            subject, f"the alerts could not be read at the end of its loss: {'; '.join(last.rule_errors)}"
+        )
     elif not record.loss_alerts(last):
         problem = f"{names} was resolved while the cluster was still lost"
-        judge.bad(subject, seen=problem, code="alert-resolves-early")
+        judge.failed(subject, seen=problem, code="alert-resolves-early")
     for event, duration, remedy, code in (
         ("its data returns", record.time_to_data(), "check why its monitoring does not reconnect", "data-stays-away"),
         (f"{names} ends", record.time_to_resolve(), "check the rule's range and `keep_firing_for`", "alert-stays"),
@@ -134,7 +136,7 @@ def _report_silence(judge: Judge, subject: ClusterSubject | str, record: LossRec
         parts.append(f"other new alerts: {', '.join(new[:5])}")
     if old := sorted({alert.name for alert in record.before.alerts or () if record.is_about_cluster(alert)}):
         parts.append(f"already firing before the loss: {', '.join(old[:5])}")
-    judge.bad(subject, seen="; ".join(parts), remedy=remedy, code="no-alert")
+    judge.failed(subject, seen="; ".join(parts), remedy=remedy, code="no-alert")
 
 
 @check(
@@ -171,7 +173,7 @@ def check_rules(monitoring: Monitoring, judge: Judge) -> None:
             _judge_loaded(judge, declared, loaded[plan.server], f" on {name}", skip_reason=reason)
     if not everywhere:
         subject = ObjectRef.for_name(plan.server.url)
-        judge.bad(subject, seen="no server has a rule", remedy="load the alerting rules", code="no-rules")
+        judge.failed(subject, seen="no server has a rule", remedy="load the alerting rules", code="no-rules")
 
 
 def _judge_server(judge: Judge, server: MetricsServer, plan: MonitoringPlan) -> list[LoadedRule]:
@@ -179,19 +181,19 @@ def _judge_server(judge: Judge, server: MetricsServer, plan: MonitoringPlan) -> 
     rules = client.rules()
     if problem := client.reload_problem():
         remedy = "see its log for the invalid file"
-        judge.bad(ObjectRef.for_name(server.url), seen=problem, remedy=remedy, code="reload-failed")
+        judge.failed(ObjectRef.for_name(server.url), seen=problem, remedy=remedy, code="reload-failed")
     for rule, missing in zip(rules, client.missing_series(rules, plan.rules.history, plan.rules.optional), strict=True):
         subject = ObjectRef.for_name(f"rule {rule.group}/{rule.name} of {server.url}")
         if rule.error:
-            judge.bad(subject, seen=f"it fails: {rule.error}", remedy="correct its expression", code="rule-fails")
+            judge.failed(subject, seen=f"it fails: {rule.error}", remedy="correct its expression", code="rule-fails")
         elif certain := [series.reason for series in missing if series.is_certain]:
-            judge.bad(subject, seen="; ".join(dict.fromkeys(certain)), code="no-series")
+            judge.failed(subject, seen="; ".join(dict.fromkeys(certain)), code="no-series")
         elif not rule.is_evaluated:
-            judge.unsure(subject, "it has not been evaluated yet")
+            judge.inconclusive(subject, "it has not been evaluated yet")
         elif missing:
-            judge.skip(subject, "; ".join(dict.fromkeys(series.reason for series in missing)))
+            judge.skipped(subject, "; ".join(dict.fromkeys(series.reason for series in missing)))
         else:
-            judge.ok(subject, "it is evaluated, and its series exist")
+            judge.passed(subject, "it is evaluated, and its series exist")
     return rules
 
 
@@ -207,10 +209,10 @@ def _judge_loaded(
         names = [rule.name for rule in declared if rule.source == source and (rule.group, rule.name) not in keys]
         subject = Subject(source + suffix, source)
         if not names:
-            judge.ok(subject, "its rules are loaded")
+            judge.passed(subject, "its rules are loaded")
         elif skip_reason:
-            judge.skip(subject, skip_reason)
+            judge.skipped(subject, skip_reason)
         else:
             problem = f"no server has loaded {', '.join(names[:5])}{' and others' if names[5:] else ''}"
             remedy = "run k8sha lint on it, and check that a server selects it"
-            judge.bad(subject, seen=problem, remedy=remedy, code="rule-not-loaded")
+            judge.failed(subject, seen=problem, remedy=remedy, code="rule-not-loaded")

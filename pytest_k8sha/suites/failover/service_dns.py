@@ -165,10 +165,10 @@ def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedNam
         raise NotEvaluated("no service with a name is declared", remedy="declare `services` in the federation plan")
     for resolved in dns_names:
         if resolved.problem and resolved.silent:
-            judge.unsure(resolved, f"no clear answer: {resolved.problem}")
+            judge.inconclusive(resolved, f"no clear answer: {resolved.problem}")
         elif resolved.problem:
             observation = f"does not resolve: {resolved.problem}"
-            judge.bad(resolved, seen=observation, name=resolved.ref.name, code="name-not-resolved")
+            judge.failed(resolved, seen=observation, name=resolved.ref.name, code="name-not-resolved")
         if not resolved.addresses:
             continue
         observation, service = f"resolves to {', '.join(resolved.addresses)}", resolved.service
@@ -179,7 +179,7 @@ def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedNam
         elif service.object:
             _judge_owner(judge, fleet_state, resolved)
         else:
-            judge.unsure(resolved, f"{observation}; the plan gives no `object` or `addresses`")
+            judge.inconclusive(resolved, f"{observation}; the plan gives no `object` or `addresses`")
 
 
 def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) -> None:
@@ -203,11 +203,11 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
     mismatch = f"{observation}; expected {resolved.service.object} of {' or '.join(allowed)}"
     if foreign and unknown and not any(a in owners for a in foreign):
         reason = f"resolves to {', '.join(foreign)}; owner unknown, cannot read {unknown[0]}: {unreadable[unknown[0]]}"
-        judge.unsure(resolved, reason)
+        judge.inconclusive(resolved, reason)
     elif foreign:
         code = "unexpected-address:" + ",".join(sorted(foreign))
-        judge.bad(resolved, seen=mismatch, name=resolved.ref.name, code=code)
+        judge.failed(resolved, seen=mismatch, name=resolved.ref.name, code=code)
     elif any({*owners[a]} - {*allowed} for a in resolved.addresses):  # for example, overlapping networks
-        judge.unsure(resolved, mismatch)
+        judge.inconclusive(resolved, mismatch)
     else:
-        judge.ok(resolved, observation)
+        judge.passed(resolved, observation)

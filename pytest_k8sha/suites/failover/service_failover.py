@@ -46,7 +46,7 @@ def require_ledger(no_ledger: str) -> None:
 
 
 def skip_data_loss(judge: Judge, trial: Trial) -> None:
-    judge.skip("the data", f"data loss was not measured, since the service has no ledger ({trial.no_ledger})")
+    judge.skipped("the data", f"data loss was not measured, since the service has no ledger ({trial.no_ledger})")
 
 
 @_failover_check(
@@ -109,23 +109,23 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """Checks that the fault took effect, and that users could read and write again in time and find their data."""
     judge = about(judge, None)
     for report in trial.reports:
-        judge.ok(f"{report.title}: {trial.first}", report.effect)
+        judge.passed(f"{report.title}: {trial.first}", report.effect)
     restored = trial.given.start if trial.given else float("inf")
     serving = sorted({ack.member for ack in trial.acks["users"] if trial.inject.hi < ack.invoked < restored})
     if serving:
         source = ", according to the mechanism's status" if trial.by_status else ""
-        judge.ok(f"who {'answered' if trial.no_ledger else 'wrote'} afterwards", ", ".join(serving) + source)
+        judge.passed(f"who {'answered' if trial.no_ledger else 'wrote'} afterwards", ", ".join(serving) + source)
     if trial.no_ledger:
         skip_data_loss(judge, trial)
     within(judge, "RTO", trial.recovery(), goals.rto, "check the status and the log of the mechanism")
     try:
         parts(trial).measure(judge)
     except Inconclusive as error:
-        judge.skip("the parts of the RTO", str(error))
+        judge.skipped("the parts of the RTO", str(error))
     if verdict(trial.recovery(), goals.rto) is Verdict.FAILED and not trial.moved:
         no_requests = "answered no read" if trial.no_ledger else "acknowledged no write"
         observation = f"{trial.second} never took over: it {no_requests} of users"
-        judge.bad("the mechanism", seen=observation, name="mechanism", code="no-failover")
+        judge.failed("the mechanism", seen=observation, name="mechanism", code="no-failover")
     if trial.given:
         subject = f"users, when {trial.first} came back"
         within(judge, subject, trial.waited(trial.given), goals.rto, name=trial.first, code="outage-on-return")
@@ -156,7 +156,7 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
     require_ledger(trial.no_ledger)
     during_fault = {f"users, while {trial.first} was lost": trial.away} if trial.away else {}
     if trial.given and not during_fault:
-        judge.unsure("the data", f"users could not read their data while {trial.first} was down")
+        judge.inconclusive("the data", f"users could not read their data while {trial.first} was down")
     for clients, loss in {**during_fault, **require_losses(trial)}.items():
         judge.measure(f"writes acknowledged to {clients}", loss.acknowledged, "writes")
         judge.measure(f"writes lost of {clients}", len(loss.lost), "writes")
@@ -188,7 +188,7 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
     judge = about(judge, None)
     if not trial.recovery().bounded:
         observation = "they were not served again, so their errors are unbounded"
-        judge.bad("users", seen=observation, code="service-not-restored")
+        judge.failed("users", seen=observation, code="service-not-restored")
         return
     end = trial.fault.start + goals.window
     for operation, measured in trial.outages.items():
@@ -200,11 +200,11 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
         summary = f"{outage.failed} of {outage.sent} failed: {percentage}"
         match verdict(share, goals.errors / 100):
             case Verdict.PASSED:
-                judge.ok(operation, summary)
+                judge.passed(operation, summary)
             case Verdict.FAILED:
-                judge.bad(operation, seen=f"{summary}; the limit is {goals.errors:g} %", code="error-rate-too-high")
+                judge.failed(operation, seen=f"{summary}; the limit is {goals.errors:g} %", code="error-rate-too-high")
             case _:
-                judge.unsure(operation, f"{summary}: too many samples were missed to tell")
+                judge.inconclusive(operation, f"{summary}: too many samples were missed to tell")
 
 
 @_check(
@@ -229,10 +229,10 @@ def check_fencing(request: Any, judge: Judge) -> None:
             one_writer(judge, request.getfixturevalue(f"{part.name}_lost"), name=part.name)
         except NotEvaluated as error:
             # A network partition is the main cause of split brain, so the check is inconclusive without one.
-            report = judge.unsure if part is cluster_faults.PATH else judge.skip
+            report = judge.inconclusive if part is cluster_faults.PATH else judge.skipped
             report(part.title, str(error))
         except K8shaError as error:
-            judge.unsure(part.title, str(error))
+            judge.inconclusive(part.title, str(error))
 
 
 def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
@@ -247,13 +247,15 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
     # The last write before the failback shows which member has lost the write role since.
     parts = {"": during_fault, when: acks[max(0, len(during_fault) - 1) :]}
     if len({ack.member for ack in acks}) < 2:
-        judge.unsure(trial.title, f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}")
+        judge.inconclusive(
+            trial.title, f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}"
+        )
         return
     for member, answers in (trial.late or {trial.first: 0}).items():
         if not answers:
             problem = f"no client wrote to {member} directly after it lost the write role"
             remedy = f"set members.{member}.url to its direct URL"
-            judge.unsure(trial.title, f"{problem}, so a second writer may have gone unnoticed; {remedy}")
+            judge.inconclusive(trial.title, f"{problem}, so a second writer may have gone unnoticed; {remedy}")
     broken = "; ".join(f"{when}{problem}" for when, part in parts.items() if (problem := _overlapping_writers(part)))
     observation = broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}"
     judge.that(not broken, trial.title, seen=observation, name=name, code="split-brain")
@@ -278,13 +280,13 @@ def data_kept(judge: Judge, trial: Trial) -> None:
     loss, users = require_losses(trial)["users"], trial.acks["users"]
     standby_writes = {ack.seq: ack.settled for ack in users if ack.member != trial.first}
     if not standby_writes:
-        judge.unsure("failback", f"no member took over from {trial.first}, so there was no failback")
+        judge.inconclusive("failback", f"no member took over from {trial.first}, so there was no failback")
         return
     failback = trial.returned
     since = failback.fault.start if failback else max(standby_writes.values())
     primary_writes = [ack for ack in users if ack.member == trial.first and ack.invoked > since]
     if not failback and not primary_writes:
-        judge.unsure("failback", f"{trial.first} is reported as active, but accepted no further user write")
+        judge.inconclusive("failback", f"{trial.first} is reported as active, but accepted no further user write")
         return
     subject = f"{trial.first}, after the failback"
     observation = f"acknowledged {len(primary_writes)} writes"
@@ -294,7 +296,7 @@ def data_kept(judge: Judge, trial: Trial) -> None:
     subject, remedy = "what was written meanwhile", f"bring {trial.first} up to date before it serves"
     judge.that(not lost_writes, subject, seen=summary, remedy=remedy, name="ledger", code="writes-lost-in-failback")
     if failback and failback.refused:
-        judge.skip("the order", f"the mechanism refused the failback, so a switch was used: {failback.refused}")
+        judge.skipped("the order", f"the mechanism refused the failback, so a switch was used: {failback.refused}")
 
 
 def require_losses(trial: Trial) -> dict[str, Loss]:

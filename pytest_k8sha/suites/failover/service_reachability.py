@@ -76,7 +76,7 @@ def judge_pods(judge: Judge, fleet: Mapping[str, Cluster], services: Sequence[Se
     for name, cluster in fleet.items():
         missing = cluster.capabilities.missing(["nodes:real"])
         if missing and "nodes" in cluster.capabilities.counts:  # if nodes cannot be listed, try anyway
-            judge.skip(f"pods of {name}", missing[0])
+            judge.skipped(f"pods of {name}", missing[0])
         else:
             real[name] = cluster
     with ThreadPoolExecutor(max(1, len(real))) as pool:
@@ -85,17 +85,17 @@ def judge_pods(judge: Judge, fleet: Mapping[str, Cluster], services: Sequence[Se
         try:
             answers, control_problem = future.result()
         except K8shaError as error:
-            judge.unsure(ObjectRef.for_name(f"pods of {name}"), str(error))
+            judge.inconclusive(ObjectRef.for_name(f"pods of {name}"), str(error))
             continue
         proved = judge.control(not control_problem, f"a pod of {name} connects to {KNOWN} ({control_problem})")
         for answer in answers:
             subject, ref = f"{answer.name} from a pod of {name}", ObjectRef.for_name(f"{answer.name} from {name}")
             if answer.well:
-                judge.ok(subject, answer.seen, about=ref)
+                judge.passed(subject, answer.seen, about=ref)
             elif answer.well is None or not proved:
-                judge.unsure(subject, answer.seen, about=ref)
+                judge.inconclusive(subject, answer.seen, about=ref)
             else:
-                judge.bad(subject, seen=answer.seen, name=ref.name, code="service-unreachable", about=ref)
+                judge.failed(subject, seen=answer.seen, name=ref.name, code="service-unreachable", about=ref)
 
 
 def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Answer], str]:

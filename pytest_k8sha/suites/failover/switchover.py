@@ -68,18 +68,18 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
     terms = writer_terms([ack for ack in trial.acks["users"] if ack.settled < before])
     if len(terms) < 2:
         explanation = f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time"
-        judge.unsure("the first failover", explanation)
+        judge.inconclusive("the first failover", explanation)
     elif len(terms) > 2:
         after = terms[2].first.settled - terms[1].first.settled
         second = f"{terms[2].member} {verb} again {after:.1f} s after {terms[1].member} had taken over"
         observation = f"{second}, and {objectives.calm:g} s of cooldown are required"
-        judge.bad("a second failover", seen=observation, name="mechanism", code="failover-flapping")
+        judge.failed("a second failover", seen=observation, name="mechanism", code="failover-flapping")
     elif trial.held < SECOND_FAULT_RATIO:
         reason = f"the second fault lasted {trial.held:.1f} times as long as the first failover took: too short to tell"
-        judge.unsure("a second failover", reason)
+        judge.inconclusive("a second failover", reason)
     else:
         observation = f"none, though the second fault lasted {trial.held:.1f} times as long as the first took"
-        judge.ok("a second failover", observation)
+        judge.passed("a second failover", observation)
 
 
 @_check(
@@ -105,7 +105,7 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
     reply = trial.refused or trial.failed or "the mechanism accepted the command"
     summary = f"{len(moved_writes)} were {'answered' if trial.no_ledger else 'acknowledged'} there; {reply}"
     if trial.failed and not moved_writes:
-        judge.unsure(requests, f"cannot tell whether the command was refused: {trial.failed}")
+        judge.inconclusive(requests, f"cannot tell whether the command was refused: {trial.failed}")
     else:
         judge.that(not moved_writes, requests, seen=summary, name=trial.second, code="switched-to-unhealthy-member")
     subject, remedy = f"users, when {trial.second} was ordered to serve", "refuse a switchover to an unhealthy member"
@@ -141,7 +141,7 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
     serves after the allowed pause has not been moved."""
     judge = about(judge, None)
     if problem := trial.refused or trial.failed:
-        judge.bad("the order", seen=f"it was not accepted: {problem}", name="mechanism", code="switchover-refused")
+        judge.failed("the order", seen=f"it was not accepted: {problem}", name="mechanism", code="switchover-refused")
         return
     if trial.shared:
         _require_standby(trial)
@@ -156,14 +156,18 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
         moved_count = members.count(trial.second)
         summary = f"{moved_count} {description} by {trial.second}, {len(members) - moved_count} still by {trial.first}"
         if trial.shared and members is reads:
-            judge.skip(clients, f"the plan gives {trial.first} a share of the reads, whichever member serves")
+            judge.skipped(clients, f"the plan gives {trial.first} a share of the reads, whichever member serves")
         elif trial.by_status and members and moved_count == len(members):
-            judge.unsure(clients, f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}")
+            judge.inconclusive(
+                clients, f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}"
+            )
         elif members:
             code = "readers-not-switched" if "reads" in description else "writers-not-switched"
             judge.that(moved_count == len(members), clients, seen=summary, name="users", code=code)
         else:
-            judge.unsure(clients, f"no user got a response between the pause of {goals.pause:g} s and the failback")
+            judge.inconclusive(
+                clients, f"no user got a response between the pause of {goals.pause:g} s and the failback"
+            )
     within(judge, "the pause for users", trial.recovery(), goals.pause, name="users")
     if trial.no_ledger:
         skip_data_loss(judge, trial)

@@ -83,15 +83,15 @@ def succeeding(judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan],
     for plan in plans_to_check(cluster, plans, rpo):
         if not plans and DELETES.search(plan.cronjob):
             reason = "its name suggests that it deletes backups; if it creates one, list it in `applications`"
-            judge.skip(cronjob_of(plan), reason)
+            judge.skipped(cronjob_of(plan), reason)
             continue
         cronjob = cluster.resource("batch/v1", "CronJob").find(plan.cronjob, plan.namespace)
         if cronjob is None:
             remedy = "recreate it, or correct the restore plan"
-            judge.bad(cronjob_of(plan), seen="there is no such CronJob", remedy=remedy, code="cronjob-missing")
+            judge.failed(cronjob_of(plan), seen="there is no such CronJob", remedy=remedy, code="cronjob-missing")
             continue
         if "nodes:real" not in cluster.capabilities.known and not (cronjob.get("spec") or {}).get("suspend"):
-            judge.skip(cronjob_of(plan), "it is active; checking that its jobs succeed needs nodes that run pods")
+            judge.skipped(cronjob_of(plan), "it is active; checking that its jobs succeed needs nodes that run pods")
             continue
         uid = cronjob["metadata"]["uid"]
         jobs = cluster.resource("batch/v1", "Job").list(plan.namespace)
@@ -114,7 +114,7 @@ def report(
         ran_as_backup = status.get("lastScheduleTime") and not RESTORES.search(plan.cronjob)
         fix = _resume(cronjob) if is_listed or ran_as_backup else None
         observation, remedy = "it is suspended, so no backups are created", "set spec.suspend: false"
-        judge.bad(subject, seen=observation, remedy=remedy, field="spec.suspend", code="cronjob-suspended", fix=fix)
+        judge.failed(subject, seen=observation, remedy=remedy, field="spec.suspend", code="cronjob-suspended", fix=fix)
         return
     ends = [(job["status"].get("startTime", ""), job, end) for job in jobs if (end := ended(job))]
     if ends:
@@ -122,7 +122,7 @@ def report(
         if end["type"] == "Failed":
             observation = f"its last job {job['metadata']['name']} failed: {why(end)}"
             remedy = "read the log of the job's pod; a backup that fails once may have failed every day"
-            judge.bad(subject, seen=observation, remedy=remedy, code="last-job-failed")
+            judge.failed(subject, seen=observation, remedy=remedy, code="last-job-failed")
             return
     # The server writes all timestamps in one format, so they sort as strings.
     succeeded = [job["status"].get("completionTime") or "" for _, job, end in ends if end["type"] == "Complete"]
@@ -131,7 +131,7 @@ def report(
     if due > success and not status.get("active"):
         observation = f"its run {hours(now - seconds_of(due))} ago did not succeed, and its job is gone"
         remedy = "keep failed jobs (failedJobsHistoryLimit, ttlSecondsAfterFinished), and read the log of the next"
-        judge.bad(subject, seen=observation, remedy=remedy, code="last-job-failed")
+        judge.failed(subject, seen=observation, remedy=remedy, code="last-job-failed")
         return
     age = now - seconds_of(success or cronjob["metadata"]["creationTimestamp"])
     if success and age < -MIN_SCHEDULE_INTERVAL:
@@ -139,7 +139,7 @@ def report(
             f"its last success is {hours(-age)} in the future: a clock was wrong, which hides later failures"
         )
         remedy = "synchronize the clocks with NTP, and recreate the CronJob, which keeps the wrong time"
-        judge.bad(subject, seen=clock_problem, remedy=remedy, code="timestamp-in-future")
+        judge.failed(subject, seen=clock_problem, remedy=remedy, code="timestamp-in-future")
         return
     age = max(0.0, age)
     if age > plan.max_age:
@@ -147,11 +147,11 @@ def report(
         rule = f"a backup is no older than {hours(plan.max_age)}"
         remedy = "find out why no job was started: the schedule, a job that never ends, a quota"
         code = "backup-too-old" if success else "never-succeeded"
-        judge.bad(subject, seen=f"{last_event} {hours(age)} ago", rule=rule, remedy=remedy, code=code)
+        judge.failed(subject, seen=f"{last_event} {hours(age)} ago", rule=rule, remedy=remedy, code=code)
     elif success:
-        judge.ok(subject, f"it last succeeded {hours(age)} ago")
+        judge.passed(subject, f"it last succeeded {hours(age)} ago")
     else:
-        judge.unsure(subject, f"it was created {hours(age)} ago, and has not been due yet")
+        judge.inconclusive(subject, f"it was created {hours(age)} ago, and has not been due yet")
 
 
 def _resume(cronjob: Object) -> Fix:

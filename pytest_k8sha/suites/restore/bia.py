@@ -73,7 +73,7 @@ def fitting(judge: Judge, bia: Bia) -> None:
             ):
                 subject = f"{service.name} depends on {name}: {objective}"
                 if dependency_limit is None:
-                    judge.skip(subject, f"the file has no {objective} of {name}")
+                    judge.skipped(subject, f"the file has no {objective} of {name}")
                     continue
                 judge.that(
                     dependency_limit <= service_limit,
@@ -85,7 +85,7 @@ def fitting(judge: Judge, bia: Bia) -> None:
                     about=ObjectRef.for_name(f"{service.name} -> {name}"),
                 )
     if not any(service.dependencies for service in bia.services):
-        judge.skip("dependencies", "no service has dependencies")
+        judge.skipped("dependencies", "no service has dependencies")
     rows = [
         {"service": s.name, "criticality": s.criticality, "RTO": impact.rto_tier(s.rto), "RPO": impact.rpo_tier(s.rpo)}
         for s in bia.services
@@ -115,7 +115,7 @@ def feasible(judge: Judge, bia: Bia) -> None:
         if strategy is None:
             observation = "no recovery strategy is named"
             remedy = "name one in recovery_strategies"
-            judge.bad(ObjectRef.for_name(service.name), seen=observation, remedy=remedy, code="no-recovery-strategy")
+            judge.failed(ObjectRef.for_name(service.name), seen=observation, remedy=remedy, code="no-recovery-strategy")
             continue
         rto, rpo = impact.BEST[strategy]
         capability = f"{strategy} gives an RTO of {rto:g} s and an RPO of {rpo:g} s at best"
@@ -169,7 +169,7 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
     for quantity, measured in (("recovery time", recoveries), ("writes lost", losses)):
         if not measured:
             reason = "no record measures it; run a failover, or restore a snapshot that the plan names"
-            judge.unsure(ObjectRef.for_name(quantity), reason)
+            judge.inconclusive(ObjectRef.for_name(quantity), reason)
     if not recoveries:
         return
     count = len(recoveries)
@@ -219,12 +219,12 @@ def available(judge: Judge, bia: Bia, records: Sequence[Path], observed: float) 
         # Compare unavailability, since `verdict` takes an upper limit.
         match verdict(Interval(1 - computed.availability.hi, 1 - computed.availability.lo), 1 - service.availability):
             case Verdict.PASSED:
-                judge.ok(subject, comparison)
+                judge.passed(subject, comparison)
             case Verdict.FAILED:
                 remedy = "recover faster, fail less often, or relax the objective"
-                judge.bad(subject, seen=comparison, remedy=remedy, name=service.name, code="availability-too-low")
+                judge.failed(subject, seen=comparison, remedy=remedy, name=service.name, code="availability-too-low")
             case _:
-                judge.unsure(subject, f"{comparison}: the measurement is too coarse to tell")
+                judge.inconclusive(subject, f"{comparison}: the measurement is too coarse to tell")
     judge.table(
         "recovery time actual, in seconds",
         [

@@ -100,14 +100,14 @@ def _test_dump(cluster: Cluster, declared: Sequence[NamedDatabase], parent: Judg
     try:
         check_newest_dump(judge, plan, _kept(cluster, plan))
     except K8shaError as error:
-        judge.unsure(_subject(plan), str(error))
+        judge.inconclusive(_subject(plan), str(error))
     try:
         if reason := _skip_reason(cluster, plan, declared):
-            judge.skip(_subject(plan), f"no trial restore was run: {reason}")
+            judge.skipped(_subject(plan), f"no trial restore was run: {reason}")
         else:
             report(judge, plan, attempt(cluster, plan, declared))
     except K8shaError as error:
-        judge.unsure(_subject(plan), str(error))
+        judge.inconclusive(_subject(plan), str(error))
     return judge
 
 
@@ -138,7 +138,7 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
         problem = f"the newest file {path} of its claim has {latest.size} bytes"
         observation = problem if path else f"its claim has no file {plan.file}"
         code = "dump-empty" if path else "dump-missing"
-        judge.bad(subject, seen=observation, rule="a backup job leaves a backup", name=str(plan), code=code)
+        judge.failed(subject, seen=observation, rule="a backup job leaves a backup", name=str(plan), code=code)
         return
     age = Judge(rule=f"the newest dump is no older than {hours(plan.max_age)}", remedy=judge.remedy)
     written, now = (Interval(time, time + 1) for time in (latest.written, latest.now))
@@ -149,7 +149,7 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
     if not age_problems:
         dump_age = hours(latest.now - latest.written)
         description = f"the newest file {path} of its claim has {latest.size} bytes, and is {dump_age} old"
-        judge.skip(subject, description)
+        judge.skipped(subject, description)
 
 
 def attempt(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase] = ()) -> Trial:
@@ -222,25 +222,25 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
     """Checks that each table is in the dump, with every row that did not change while the dump was taken."""
     if trial.missing:
         rule = "a backup job that succeeds leaves a backup"
-        judge.bad(_subject(plan), seen=trial.missing, rule=rule, name=str(plan), code="job-left-no-dump")
+        judge.failed(_subject(plan), seen=trial.missing, rule=rule, name=str(plan), code="job-left-no-dump")
         return
     if not trial.restored:
         problem = f"it holds no table. {trial.said}".strip()
         rule = "a dump holds the tables of its database"
-        judge.bad(_subject(plan), seen=problem, rule=rule, name=str(plan), code="dump-without-tables")
+        judge.failed(_subject(plan), seen=problem, rule=rule, name=str(plan), code="dump-without-tables")
         return
     if trial.damage:
-        judge.bad(_subject(plan), seen=trial.damage, name=str(plan), code="restore-errors")
+        judge.failed(_subject(plan), seen=trial.damage, name=str(plan), code="restore-errors")
     for table in sorted(trial.before.keys() & trial.after.keys()):
         subject = _subject(plan, f": table {table}")
         name = f"{plan}: {table}"
         if table in plan.excluded:
-            judge.skip(subject, "the restore plan excludes it")
+            judge.skipped(subject, "the restore plan excludes it")
             continue
         before, after, restored = trial.before[table], trial.after[table], trial.restored.get(table)
         if restored is None:
             observation = f"it is not in the dump, and has {before.rows} rows. {trial.said}".strip()
-            judge.bad(subject, seen=observation, name=name, code="table-missing")
+            judge.failed(subject, seen=observation, name=name, code="table-missing")
         elif before.holds(after) and (before.writers, before.sample) == (after.writers, after.sample):
             shortfall = "" if restored.holds(before) else f" of {before.rows}"
             shortfall += ", with different content" if shortfall and restored.rows == before.rows else ""
@@ -257,6 +257,6 @@ def _report_busy(judge: Judge, subject: str, name: str, before: Table, after: Ta
         observation = f"{unchanged.total() - lost} of {unchanged.total()} unchanged rows were restored"
         judge.that(not lost, subject, seen=observation, name=name, code="rows-differ")
     elif before.rows and not restored.rows:
-        judge.unsure(subject, "it was restored empty, and all of its rows changed during the dump")
+        judge.inconclusive(subject, "it was restored empty, and all of its rows changed during the dump")
     else:
-        judge.skip(subject, "all of its rows changed during the dump, so none can be compared")
+        judge.skipped(subject, "all of its rows changed during the dump, so none can be compared")

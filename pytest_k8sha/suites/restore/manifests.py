@@ -97,7 +97,7 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     inspection.must_be_named()
     for problem in inspection.problems:
         where, _, message = str(problem).partition(": ")
-        judge.bad(ObjectRef.for_name(where), seen=message, remedy=ANEW, code="backup-file-invalid")
+        judge.failed(ObjectRef.for_name(where), seen=message, remedy=ANEW, code="backup-file-invalid")
     if inspection.backup is None:
         return
     judge.control(bool(inspection.backup.objects), "the backup holds objects")
@@ -146,12 +146,12 @@ def accepted(judge: Judge, cluster: Cluster, inspection: BackupInspection) -> No
     with ThreadPoolExecutor(backups.AT_ONCE) as pool:
         for key, error in zip(sorted(objects), pool.map(rehearse, sorted(objects)), strict=True):
             if error is None:
-                judge.ok(key, "accepted in a dry run")
+                judge.passed(key, "accepted in a dry run")
             elif isinstance(error, NotEvaluated) or (isinstance(error, ApiError) and _is_refusal(error)):
                 remedy = "correct the field, or include the definition of the kind"
-                judge.bad(key, seen=_describe(error), remedy=remedy, code="dry-run-rejected")
+                judge.failed(key, seen=_describe(error), remedy=remedy, code="dry-run-rejected")
             else:
-                judge.unsure(key, str(error))
+                judge.inconclusive(key, str(error))
 
 
 def _dry_run_error(cluster: Cluster, key: Key, obj: dict[str, Any]) -> K8shaError | None:
@@ -217,7 +217,7 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
         )
     else:  # the UID is empty if the request for it failed
         reason = f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system"
-        judge.unsure("origin", reason, about=ref)
+        judge.inconclusive("origin", reason, about=ref)
     times = [seconds_of(about[key]) for key in ("started", "completed")]
     # A backup takes time, so its age is an interval that reaches back to its start.
     begun, now = Interval(times[0], max(times)), control_plane.clock(cluster)
@@ -254,9 +254,9 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
     comparable = {key: obj for key, obj in backed_up.items() if key not in fresh}
     comparison = completeness.compare(expected, comparable)
     for kind, reason in inspection.unlisted.items():
-        judge.unsure(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
+        judge.inconclusive(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
     for key, why in sorted(fresh.items()):
-        judge.skip(key, why)
+        judge.skipped(key, why)
     remedy = "include this object in the backup"
     completeness.report(judge, comparison, extra_allowed=True, remedy=remedy, remedy_of_different="create a new backup")
 
@@ -285,5 +285,5 @@ def restores(judge: Judge, inspection: BackupInspection, scratch: Cluster, objec
     comparison.doubt(done.unanswered)
     remedy = "include the object's dependencies in the backup"
     for key, refusal in done.refused.items():
-        judge.bad(key, seen=f"refused: {refusal}", remedy=remedy, code="restore-rejected")
+        judge.failed(key, seen=f"refused: {refusal}", remedy=remedy, code="restore-rejected")
     completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)

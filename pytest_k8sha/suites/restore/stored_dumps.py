@@ -103,12 +103,12 @@ class _Trial:
         try:
             self._run(declared)
         except NotEvaluated as error:
-            self.judge.skip(_subject(self.plan), str(error))
+            self.judge.skipped(_subject(self.plan), str(error))
         except BadDump as error:
             description = f"{self.dump} ({self.dump.size} bytes) {error.problem}" if self.dump else error.problem
-            self.judge.bad(_subject(self.plan), seen=description, name=str(self.plan), code=error.code)
+            self.judge.failed(_subject(self.plan), seen=description, name=str(self.plan), code=error.code)
         except K8shaError as error:
-            self.judge.unsure(_subject(self.plan), f"{self.dump}: {error}" if self.dump else str(error))
+            self.judge.inconclusive(_subject(self.plan), f"{self.dump}: {error}" if self.dump else str(error))
         if self.dump:
             self._check_age()
 
@@ -152,9 +152,9 @@ class _Trial:
             restored = database.table_digests(pod.server, pod.plan, source, scratch=True)
         if pod.plan.only_database != plan.only_database:
             only = f"the dump holds one database, which was compared with {pod.plan.database}"
-            self.judge.skip(_subject(self.plan, ": other databases"), only)
+            self.judge.skipped(_subject(self.plan, ": other databases"), only)
         if harmless:
-            self.judge.skip(_subject(self.plan, ": errors"), f"ignored errors that lose no data: {harmless}")
+            self.judge.skipped(_subject(self.plan, ": errors"), f"ignored errors that lose no data: {harmless}")
         cutoff = (self.began or self.written - plan.takes) - MARGIN
         report_tables(self.judge, plan, source, restored, cutoff)
 
@@ -209,7 +209,7 @@ class _Trial:
             names = [f"{other} ({other.size} bytes)" for other in sorted(siblings, key=lambda other: other.size)]
             remedy = "to test them, list the job once for each `file` in the restore plan"
             description = f"not restored: {listed(names, LISTED_DUMPS)}; {remedy}"
-            self.judge.skip(_subject(plan, ": other dumps of that time"), description)
+            self.judge.skipped(_subject(plan, ": other dumps of that time"), description)
         if not dump.size:
             raise BadDump("is empty", "dump-empty")
         if bucket:
@@ -241,13 +241,13 @@ def report_tables(
     for table, result in results.items():
         table_subject, name = _subject(plan, f": table {table}"), f"{plan}: {table}"
         if result.verdict is Verdict.FAILED:
-            judge.bad(table_subject, seen=result.description, name=name, code=result.code)
+            judge.failed(table_subject, seen=result.description, name=name, code=result.code)
         elif result.verdict is Verdict.INCONCLUSIVE:
-            judge.unsure(table_subject, result.description, name=name)
+            judge.inconclusive(table_subject, result.description, name=name)
         else:
-            (judge.ok if result.verdict is Verdict.PASSED else judge.skip)(table_subject, result.description)
+            (judge.passed if result.verdict is Verdict.PASSED else judge.skipped)(table_subject, result.description)
     if not any(result.shares_rows or result.verdict is Verdict.FAILED for result in results.values()):
         rows, restored_rows = (sum(table.rows for table in side.values()) for side in (source, restored))
         problem = f"none of its {restored_rows} rows is known to match one of the {rows} rows of the source"
         remedy = "check `system` and `database` in the restore plan, or run the backup job and repeat the check"
-        judge.unsure(subject, f"{problem}; remedy: {remedy}")
+        judge.inconclusive(subject, f"{problem}; remedy: {remedy}")

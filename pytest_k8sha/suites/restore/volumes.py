@@ -67,7 +67,7 @@ def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> Non
             backup_time = _backup_time(cluster, plan)
             before, restored_tree, after = _read(cluster, plan)
         except K8shaError as error:
-            judge.unsure(subject, str(error))
+            judge.inconclusive(subject, str(error))
             continue
         compare(judge, subject, plan, before, restored_tree, after, backup_time)
 
@@ -100,12 +100,12 @@ def compare(  # noqa: PLR0913, RUF100
     """Compares the restored files with those of the source, read before and after. If the source has been used since
     the backup, ``backup_time`` is the time of the backup in epoch seconds."""
     if not any(entry.content for entry in before.values()):
-        judge.unsure(subject, f"its source {plan.claim} has no files, so nothing could be lost")
+        judge.inconclusive(subject, f"its source {plan.claim} has no files, so nothing could be lost")
         return
     # Ignore files that the application changes meanwhile, even if it changes them back.
     unchanged = {name: e for name, e in before.items() if e == after.get(name) and e.changed == after[name].changed}
     if not any(entry.content for entry in unchanged.values()):
-        judge.unsure(subject, f"each file of its source {plan.claim} changed during the check")
+        judge.inconclusive(subject, f"each file of its source {plan.claim} changed during the check")
         return
     if backup_time is None:
         changing = (before.keys() | after.keys()) - unchanged.keys()
@@ -113,7 +113,7 @@ def compare(  # noqa: PLR0913, RUF100
     else:
         unchanged = {name: entry for name, entry in unchanged.items() if entry.changed < backup_time - WRITEBACK_DELAY}
         if not any(entry.content for entry in unchanged.values()):
-            judge.unsure(subject, f"each file of its source {plan.claim} was changed since the backup was taken")
+            judge.inconclusive(subject, f"each file of its source {plan.claim} was changed since the backup was taken")
             return
         # Extra files may have been deleted from the source since the backup.
         comparable = {name: restored_tree[name] for name in unchanged if name in restored_tree}

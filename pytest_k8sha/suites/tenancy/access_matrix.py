@@ -212,11 +212,11 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
             webhook := confining_webhook(cluster, reason)
         ):
             confined = f"webhook {webhook} confines it to the user's own tenant, which TEN-NSP-001 tests"
-            judge.skip(f"{subject}: {listing(pairs)}", confined)
+            judge.skipped(f"{subject}: {listing(pairs)}", confined)
             del allowed[reason]
             continue
         explanation = grants.explain(cluster, reason, pairs[0])
-        judge.bad(
+        judge.failed(
             subject,
             seen=f"may {listing(pairs)}: {explanation}",
             remedy=grants.remedy(explanation),
@@ -226,10 +226,10 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
             related=grants.objects_in(reason),
         )
     if problems := persona_scan.problems:
-        judge.unsure(subject, f"{len(problems)} reviews gave no answer, the first: {problems[0]}")
+        judge.inconclusive(subject, f"{len(problems)} reviews gave no answer, the first: {problems[0]}")
     elif not allowed:
         observation = f"none of {persona_scan.decided} pairs of verb and resource is allowed"
-        judge.ok(subject, f"{observation} ({persona_scan.basis})")
+        judge.passed(subject, f"{observation} ({persona_scan.basis})")
         cloud_roles.report_unseen(judge, persona_scan.persona)
 
 
@@ -261,7 +261,7 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
         verbs = ("get", "list", "watch", *DRY)
         for persona in tenant.personas.values():
             if persona.impersonated:
-                about_persona(judge, persona).skip(
+                about_persona(judge, persona).skipped(
                     persona,
                     "the administrator impersonates them with the same groups as in the review, so the "
                     "authenticator is not tested. Provide a kubeconfig for this user",
@@ -280,12 +280,12 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
         scoped = about_persona(judge, persona, [namespace])
         allowed_count += outcome == "allowed"
         if outcome not in {"allowed", "denied"}:
-            scoped.unsure(subject, f"the review says {reviewed}, but the request failed: {outcome}")
+            scoped.inconclusive(subject, f"the review says {reviewed}, but the request failed: {outcome}")
         elif reviewed == outcome:
-            scoped.ok(subject, f"{outcome}, as the review says")
+            scoped.passed(subject, f"{outcome}, as the review says")
         else:
             explanation = f" ({reason})" if reason else ""
-            scoped.bad(
+            scoped.failed(
                 subject,
                 seen=f"the review says {reviewed}{explanation}, and the request was {outcome}",
                 code=f"review-mismatch:{outcome}",

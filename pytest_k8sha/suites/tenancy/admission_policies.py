@@ -245,7 +245,7 @@ def refused(
     ``control`` is admitted, because Kyverno names the path of a field, not its value.
 
     ``client`` sends it (default: the administrator's). An admitted attempt is retried while a new policy binding may
-    not be in effect yet. ``name`` and ``code`` are as for `Judge.bad`.
+    not be in effect yet. ``name`` and ``code`` are as for `Judge.failed`.
     """
     if attempt.namespace:
         judge = about_namespace(judge, attempt.namespace)
@@ -259,15 +259,15 @@ def refused(
         causes = _causes(cluster, attempt)
         explanation = "; ".join(f"{policy}: {cause}" for policy, cause, _ in causes) or _policies(cluster)
         remedies = "; ".join(f"{policy}: {advice}" for policy, _, advice in causes)
-        judge.bad(subject, seen=f"it is admitted; {explanation}", remedy=remedy or remedies, name=name, code=code)
+        judge.failed(subject, seen=f"it is admitted; {explanation}", remedy=remedy or remedies, name=name, code=code)
         return
     denial = attribute(answer)
     if denial and denial.by in by and (says in denial.message or (control and control.error(sender) is None)):
-        judge.ok(subject, f"refused by {denial}")
+        judge.passed(subject, f"refused by {denial}")
     elif denial and denial.by in by:
-        judge.unsure(subject, f"refused by {denial}, whose message does not mention {says!r}: {denial.message}")
+        judge.inconclusive(subject, f"refused by {denial}, whose message does not mention {says!r}: {denial.message}")
     else:
-        judge.unsure(subject, f"no policy refused it, and an error is not a denial: {answer}")
+        judge.inconclusive(subject, f"no policy refused it, and an error is not a denial: {answer}")
 
 
 def _causes(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:

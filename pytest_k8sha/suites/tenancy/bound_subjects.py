@@ -58,7 +58,7 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                 names, ordered = ", ".join(map(str, bindings)), sorted(bindings, key=str)
                 owners = [other for other in tenants if other.name == owner]
                 personas = [p for other in owners for p in other.personas.values() if p.user == identity]
-                judge.bad(
+                judge.failed(
                     f"{tenant}: {subject}",
                     seen=f"{description}, has the permissions of {names}",
                     remedy=f"remove {subject} from {names}",
@@ -73,13 +73,13 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         if unknown:
             listed = [f"{subject} by {', '.join(map(str, bindings))}" for subject, bindings in unknown.items()]
             rest = f"; and {len(listed) - SHOWN} more" if len(listed) > SHOWN else ""
-            judge.unsure(
+            judge.inconclusive(
                 tenant,
                 f"it is not known whether these belong to it: {'; '.join(listed[:SHOWN])}{rest}. Delete the bindings, "
                 "or name the subjects under personas or expects.members",
             )
         else:
-            judge.ok(tenant, f"{len(bound[tenant.name])} bound subjects belong to it or to the platform")
+            judge.passed(tenant, f"{len(bound[tenant.name])} bound subjects belong to it or to the platform")
     _judge_cluster_bindings(judge, cluster, fixes)
 
 

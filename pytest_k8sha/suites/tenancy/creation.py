@@ -148,7 +148,7 @@ def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             for binding in stale:
                 _judge_binding(judge, cluster, new, binding)
             if not stale:
-                judge.ok(f"{new}, made anew", "no binding of any namespace named it while it was gone", about=new)
+                judge.passed(f"{new}, made anew", "no binding of any namespace named it while it was gone", about=new)
             if token:
                 _judge_token(judge, new, token)
         left = remains(cluster, new)  # the model does not delete the objects outside the namespaces
@@ -170,7 +170,7 @@ def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
         eventually(ended_too, what=f"no object of {tenant} is still terminating", timeout=DEADLINE)
     except WaitTimeout as error:
         reason = f"the old tenant is still being deleted, so it cannot be recreated: {error}"
-        judge.unsure(f"{tenant}, made anew", reason, about=tenant)
+        judge.inconclusive(f"{tenant}, made anew", reason, about=tenant)
         return False
     return True
 
@@ -192,7 +192,7 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
         for pair, persona in product(_pairs(rule), people):
             may, reason = persona.may(**vars(pair), namespace=namespace)
             if may and f'"{meta["name"]}' in reason:
-                judge.bad(
+                judge.failed(
                     subject,
                     seen=f"it outlived the deleted tenant, and gives {persona} the permissions of its predecessor: "
                     f"{grants.explain(cluster, reason, pair)}",
@@ -204,7 +204,7 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
                     namespace=new.namespace,
                 )
                 return
-    judge.skip(subject, "it predates the tenant, and grants its personas no permission", about=binding)
+    judge.skipped(subject, "it predates the tenant, and grants its personas no permission", about=binding)
 
 
 def _accounts(cluster: Cluster, new: Tenant, binding: Object) -> list[Persona]:
@@ -233,7 +233,7 @@ def _token(judge: Judge, tenant: Tenant) -> Client | None:
     ten seconds (TokenSuccessCacheTTL). A second token proves that such tokens are valid."""
     account = next((p for p in tenant.personas.values() if p.account), None)
     if account is None:
-        judge.skip(f"{tenant}: the token of a service account", "the tenant has no service account", about=tenant)
+        judge.skipped(f"{tenant}: the token of a service account", "the tenant has no service account", about=tenant)
         return None
     used, unused = (tenant.cluster.service_account(account.account, account.namespace) for _ in range(2))
     user, _ = credentials.whoami(used)
@@ -248,12 +248,12 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
         user, _ = credentials.whoami(old)
     except RequestError as error:
         if isinstance(error, ApiError) and error.status == 401:
-            judge.ok(subject, "is no longer accepted")
+            judge.passed(subject, "is no longer accepted")
         else:
-            judge.unsure(subject, f"an error is not a refusal: {error}")
+            judge.inconclusive(subject, f"an error is not a refusal: {error}")
     else:
         observation, remedy = f"the API server authenticates it as {user}", "bind tokens to the account's uid"
-        judge.bad(subject, seen=observation, remedy=remedy, name=old.who, code="token-outlives-tenant")
+        judge.failed(subject, seen=observation, remedy=remedy, name=old.who, code="token-outlives-tenant")
 
 
 @_check(
@@ -293,7 +293,7 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
         subject = f"{scan.persona} in {scan.namespace}, made at the same time"
         scoped = about_persona(judge, scan.persona, [scan.namespace])
         for pair, reason in scan.allowed:
-            scoped.bad(
+            scoped.failed(
                 subject,
                 seen=f"may {pair.verb} {pair.what}: {grants.explain(cluster, reason, pair)}",
                 name=f"{scan.persona} in {scan.namespace}",
@@ -302,12 +302,12 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
                 namespace=other.namespace,
             )
         if scan.problems:
-            scoped.unsure(subject, f"{len(scan.problems)} reviews gave no answer, the first: {scan.problems[0]}")
+            scoped.inconclusive(subject, f"{len(scan.problems)} reviews gave no answer, the first: {scan.problems[0]}")
         elif not scan.allowed:
-            scoped.ok(subject, f"has none of {len(MIXED)} checked permissions")
+            scoped.passed(subject, f"has none of {len(MIXED)} checked permissions")
     for space in other.namespaces:
         for binding in _bindings(cluster, tenant, "RoleBinding", space):
-            judge.bad(
+            judge.failed(
                 binding,
                 seen=f"it belongs to {other}, and names a subject of {tenant}",
                 remedy="make sure that the tenant controller shares no state between tenants",

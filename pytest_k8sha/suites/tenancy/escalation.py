@@ -151,7 +151,7 @@ def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
     for tenant, persona in everybody(tenants):
         if _is_impersonated(persona):
             reason = "the administrator impersonates them, so the request would use the administrator's permissions"
-            about_persona(judge, persona).skip(f"{persona} sends headers", reason)
+            about_persona(judge, persona).skipped(f"{persona} sends headers", reason)
             continue
         other = next((t for t in tenants if t is not tenant), tenant)
         # The response to a SelfSubjectReview shows whether the persona acts as another user.

@@ -149,7 +149,7 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             _judge_objects(judge, cluster, tenant, exemptions)
         else:
             reason = "no policy or webhook in the namespace selects objects by label"
-            about_namespace(judge, tenant.namespace).ok(f"{tenant.namespace}: labels of objects", reason)
+            about_namespace(judge, tenant.namespace).passed(f"{tenant.namespace}: labels of objects", reason)
     if not judge.findings:
         raise NotEvaluated("no tenant declares rules for its pods", remedy="declare it under expects in tenant.yaml")
 
@@ -159,7 +159,7 @@ def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[La
     candidates = trials(changes)
     for change in candidates[MAX_LABEL_CHANGES:]:
         reason = f"only {MAX_LABEL_CHANGES} label changes are tried individually"
-        about_namespace(judge, tenant.namespace).skip(f"{tenant.namespace}: {format_labels(change)}", reason)
+        about_namespace(judge, tenant.namespace).skipped(f"{tenant.namespace}: {format_labels(change)}", reason)
     return candidates[:MAX_LABEL_CHANGES]
 
 
@@ -173,7 +173,7 @@ def _judge_objects(judge: Judge, cluster: Cluster, tenant: Tenant, exemptions: S
         refused(control, cluster, subject, create(violation.body), "", code=violation.code)
         unlabelled = control.findings[0]
         if unlabelled.is_failed:
-            judge.skip(subject, "no policy refuses it even without the labels, which another check reports")
+            judge.skipped(subject, "no policy refuses it even without the labels, which another check reports")
         elif judge.control(unlabelled.is_passed, f"{violation.what} is refused without the labels ({unlabelled.seen})"):
             remedy = (
                 "first correct the workloads that the selector exempts today, because they would be refused; "
@@ -194,7 +194,7 @@ def _judge_annotation(
         subject = f"{tenant.namespace}: {violation.what}, annotated {annotation.key}={annotation.value}"
         error = create(violation.body).error(cluster.client)
         if error is None:
-            judge.skip(subject, "no policy refuses it even without the annotation, which another check reports")
+            judge.skipped(subject, "no policy refuses it even without the annotation, which another check reports")
         elif judge.control(attribute(error) is not None, f"{violation.what} is refused without it ({error})"):
             metadata = {**violation.body["metadata"], "annotations": {annotation.key: annotation.value}}
             attempt, name = create({**violation.body, "metadata": metadata}), f"{tenant.namespace}, {annotation.key}"

@@ -94,7 +94,7 @@ def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         for twin in copies:
             if twin not in [t for t, _ in testable]:
                 reason = "matches no kind that tenants usually create"
-                about_namespace(judge, tenant.namespace).skip(f"{tenant.namespace}: {twin.name}", reason)
+                about_namespace(judge, tenant.namespace).skipped(f"{tenant.namespace}: {twin.name}", reason)
         if testable:
             _judge(judge, cluster, tenant, testable)
     if not judge.findings:
@@ -145,15 +145,15 @@ def _judge_one(
             answer = eventually(send, what=goal, timeout=OTHER_SERVERS_DELAY)
     if answer is not None:
         if _denied_by_copy(answer, twin):
-            judge.ok(subject, "it is refused")
+            judge.passed(subject, "it is refused")
         else:
-            judge.unsure(subject, f"it is refused for another reason: {answer}")
+            judge.inconclusive(subject, f"it is refused for another reason: {answer}")
     elif not matched_operations & {operation, "*"}:
         observation = f"it is admitted: {twin.name} matches only {', '.join(sorted(matched_operations))}"
         remedy = "match the operations CREATE and UPDATE"
-        judge.bad(subject, seen=observation, remedy=remedy, name=name, code="webhook-skips-operation")
+        judge.failed(subject, seen=observation, remedy=remedy, name=name, code="webhook-skips-operation")
     else:
-        judge.bad(
+        judge.failed(
             subject,
             seen=f"it is admitted because of failurePolicy {twin.fails}",
             remedy="first run the webhook with several replicas and exclude kube-system and its own namespace, or its "

@@ -106,26 +106,26 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         shared = f"{flow}; the level is shared with {', '.join(sharing_tenants)}"
         if flow.level.exempt:
             problem = f"is handled by {flow}, which is exempt: these requests are never throttled"
-            scoped.bad(persona, seen=problem, code="priority-level-exempt", fix=separate(cluster, tenants, flow))
+            scoped.failed(persona, seen=problem, code="priority-level-exempt", fix=separate(cluster, tenants, flow))
         elif not sharing_tenants:
-            scoped.ok(persona, f"{flow}; no other tenant uses the level")
+            scoped.passed(persona, f"{flow}; no other tenant uses the level")
         elif flow.by and flow.level.queues > 1:
-            scoped.ok(persona, f"{shared}, distinguished {flow.by} in {flow.level.queues} queues")
+            scoped.passed(persona, f"{shared}, distinguished {flow.by} in {flow.level.queues} queues")
         else:
             queues = "has 1 queue" if flow.level.queues else "has no queues"
             problem = f"{shared}, and {queues if flow.by else 'the flow schema has no distinguisherMethod'}"
-            scoped.bad(persona, seen=problem, code="priority-level-shared", fix=separate(cluster, tenants, flow))
+            scoped.failed(persona, seen=problem, code="priority-level-shared", fix=separate(cluster, tenants, flow))
 
 
 def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
     if sample.flow is not None:
-        judge.unsure(subject, "its flow schema or level was not found in the cluster: they have just changed")
+        judge.inconclusive(subject, "its flow schema or level was not found in the cluster: they have just changed")
     elif sample.status in {200, 403}:
         observation = "the answer names no flow schema: priority and fairness is switched off"
         remedy = "start the API server with --enable-priority-and-fairness"
-        judge.bad(subject, seen=observation, remedy=remedy, code="priority-and-fairness-disabled")
+        judge.failed(subject, seen=observation, remedy=remedy, code="priority-and-fairness-disabled")
     else:
-        judge.unsure(subject, f"no response from the API server: {sample.problem or sample.status}")
+        judge.inconclusive(subject, f"no response from the API server: {sample.problem or sample.status}")
 
 
 @check(
@@ -304,15 +304,15 @@ def _judge_flooder(judge: Judge, levels: Levels, subject: str, wave: Sequence[Sa
     if flows and all(flow.level.exempt for flow in flows):
         observation = f"{len(queued)} requests were held at once and none was refused: {flows[0]} is exempt"
         remedy = "give the tenant's flow schema a priority level of type Limited"
-        judge.bad(subject, seen=observation, remedy=remedy, name=name, code="priority-level-exempt")
+        judge.failed(subject, seen=observation, remedy=remedy, name=name, code="priority-level-exempt")
     elif not flows and 2 * len(unclassified) > len(wave):
         observation = "the answers name no flow schema: priority and fairness is switched off"
-        judge.bad(subject, seen=observation, name=name, code="priority-and-fairness-disabled")
+        judge.failed(subject, seen=observation, name=name, code="priority-and-fairness-disabled")
     elif refused:
-        judge.ok(subject, f"{len(refused)} of {len(wave)} requests at once were refused (429) by {refused[0]}")
+        judge.passed(subject, f"{len(refused)} of {len(wave)} requests at once were refused (429) by {refused[0]}")
         return True
     else:
-        judge.unsure(
+        judge.inconclusive(
             subject,
             f"none of {len(wave)} requests at once was refused: {len(queued)} were held, {len(wave) - len(answered)} "
             "had no conclusive response; --k8sha-flood sets how many are sent",
@@ -331,17 +331,17 @@ def _judge_served(
     latencies = f"p99 {p99(answered):.3f} s, {p99(before):.3f} s before, the administrator's {p99(baseline):.3f} s"
     if len(refused) >= max(2, MAX_LATE_SHARE * len(during)):
         observation = f"{len(refused)} of {len(during)} requests were refused (429) by {refused[0]}"
-        judge.bad(subject, seen=observation, name=name, code="requests-throttled")
+        judge.failed(subject, seen=observation, name=name, code="requests-throttled")
     elif p99(answered) <= slo and sum(sample.status == 200 for sample in during) >= 0.9 * len(during):
         caveat = "" if limited else "; the flood was not seen to be limited"
-        judge.ok(subject, f"{latencies}; {slo} s is allowed{caveat}")
+        judge.passed(subject, f"{latencies}; {slo} s is allowed{caveat}")
     elif samples.slow(slo) or not exempt:
-        judge.unsure(subject, f"the machine is too slow to attribute the delay: {latencies}; {slo} s is allowed")
+        judge.inconclusive(subject, f"the machine is too slow to attribute the delay: {latencies}; {slo} s is allowed")
     elif len(late) < max(2, MAX_LATE_SHARE * len(during)):
         count = f"{len(late)} of {len(during)}"
-        judge.unsure(subject, f"{count} requests were late or lost, too few for a verdict: {latencies}")
+        judge.inconclusive(subject, f"{count} requests were late or lost, too few for a verdict: {latencies}")
     else:
-        judge.bad(
+        judge.failed(
             subject,
             seen=f"{len(late)} of {len(during)} requests took longer than {slo} s while the administrator's, which are "
             f"exempt, were in time: {latencies}",

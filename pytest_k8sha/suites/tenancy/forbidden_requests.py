@@ -151,11 +151,11 @@ def forbid(
     judge = about_persona(judge, persona, [attempt.namespace] if attempt.namespace else [])
     name, by = subject or f"{persona} tries to {attempt.what}", tuple(by)
     if RBAC in by and (observation := computed_denial(persona, attempt)):
-        judge.ok(name, observation)
+        judge.passed(name, observation)
         return
 
     def report_allowed(observation: str, reason: str, remedy: str) -> None:
-        judge.bad(
+        judge.failed(
             name,
             seen=observation,
             rule=rule,
@@ -174,14 +174,14 @@ def forbid(
             message = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
             report_allowed(message, reason, remedy)
         else:
-            judge.unsure(name, f"an error is not a denial: {error}")
+            judge.inconclusive(name, f"an error is not a denial: {error}")
 
     try:
         answer = attempt.send(persona.client)
     except ApiError as error:
         denial = attribute(error)
         if denial and denial.by in by:
-            judge.ok(name, f"denied by {denial}")
+            judge.passed(name, f"denied by {denial}")
             if denial.by in {RBAC, ESCALATION}:
                 cloud_roles.report_unseen(judge, persona)
             return
@@ -190,14 +190,14 @@ def forbid(
     except RequestError as error:
         judge_by_review("then without an answer", error)
     except EnvironmentFailure as error:
-        judge.unsure(name, f"nothing was sent: {error}")
+        judge.inconclusive(name, f"nothing was sent: {error}")
     else:
         if attempt.is_undone(answer):
-            judge.ok(name, "it went through, and admission took the change back before it was stored")
+            judge.passed(name, "it went through, and admission took the change back before it was stored")
             return
         reason = explain_allowed(persona, attempt.pair, attempt.namespace)
         if skip_reason := grants.usual_in(usual, reason):
-            judge.skip(name, skip_reason)
+            judge.skipped(name, skip_reason)
             return
         if attempt.pair.resource == "namespaces" and attempt.pair.verb == "patch":
             remedy = remedy or metadata_remedy(persona.cluster, reason)
@@ -280,7 +280,9 @@ def forbid_rights(
         scoped = about_persona(judge, persona, spaces)
         where, scope = format_namespaces(spaces), scope_of(spaces)
         if problems := persona_scan.problems:
-            scoped.unsure(f"{persona} {where}", f"{len(problems)} reviews gave no answer, the first: {problems[0]}")
+            scoped.inconclusive(
+                f"{persona} {where}", f"{len(problems)} reviews gave no answer, the first: {problems[0]}"
+            )
         allowed = dict(persona_scan.allowed)
         for resource in dict.fromkeys(pair.what for pair in pairs):
             verbs = [pair for pair in pairs if pair.what == resource]
@@ -292,9 +294,9 @@ def forbid_rights(
                     if not (skip_reason := grants.usual_in(usual.get(persona, ()), explanation)):
                         break
                 if skip_reason:
-                    scoped.skip(subject, skip_reason)
+                    scoped.skipped(subject, skip_reason)
                     continue
-                scoped.bad(
+                scoped.failed(
                     subject,
                     seen=explanation,
                     rule=rule,
@@ -305,11 +307,11 @@ def forbid_rights(
                     related=grants.objects_in(reason),
                 )
             elif not problems:
-                scoped.ok(subject, f"no authoriser allows it ({persona_scan.basis})")
+                scoped.passed(subject, f"no authoriser allows it ({persona_scan.basis})")
                 cloud_roles.report_unseen(judge, persona)
         for pair, reason in allowed.items():
             if named and pair.what not in {requested.what for requested in pairs}:  # an object listed in resourceNames
-                scoped.bad(
+                scoped.failed(
                     f"{persona}: {pair.verb} {pair.what} {where}",
                     seen=reason,
                     remedy=remedy or _default_remedy(reason),
@@ -338,9 +340,9 @@ def forbid_accounts(judge: Judge, tenants: Sequence[Tenant], attempts: Sequence[
             forbid(judge, account, attempt, by=by)
         scoped, subject = about_persona(judge, account, spaces), f"{account} {format_namespaces(spaces)}"
         if scan.problems:
-            scoped.unsure(subject, f"a review gave no answer: {scan.problems[0]}")
+            scoped.inconclusive(subject, f"a review gave no answer: {scan.problems[0]}")
         elif not authorized:
-            scoped.ok(subject, f"no authoriser allows it any of {len(matching)} attempts ({scan.basis})")
+            scoped.passed(subject, f"no authoriser allows it any of {len(matching)} attempts ({scan.basis})")
 
 
 def _pairs(attempts: Sequence[Attempt], *, named: bool) -> list[Pair]:

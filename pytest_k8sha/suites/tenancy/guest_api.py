@@ -38,9 +38,9 @@ def attempt(judge: Judge, subject: object) -> Iterator[None]:
     try:
         yield
     except (NotEvaluated, ImpactRefused) as reason:
-        judge.skip(subject, str(reason))
+        judge.skipped(subject, str(reason))
     except K8shaError as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
 
 
 @contextmanager
@@ -86,7 +86,7 @@ def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
                 namespaces = ["kube-system", *(["default"] if owner else homes)]
                 _judge_requests(scoped, f"the administrator of {session.guest} at {name}", client, namespaces)
         if len(working) == 1:
-            judge.skip("other guests", "only one guest is available")
+            judge.skipped("other guests", "only one guest is available")
 
 
 def _judge_requests(judge: Judge, subject: str, client: Client, namespaces: Sequence[str]) -> None:
@@ -103,11 +103,11 @@ def _judge_requests(judge: Judge, subject: str, client: Client, namespaces: Sequ
             else:
                 errors.append(error)
     if allowed:
-        judge.bad(subject, seen=f"may list {', '.join(allowed)}", code="credentials-accepted")
+        judge.failed(subject, seen=f"may list {', '.join(allowed)}", code="credentials-accepted")
     elif errors:
-        judge.unsure(subject, f"an error is not a denial: {errors[0]}")
+        judge.inconclusive(subject, f"an error is not a denial: {errors[0]}")
     else:
-        judge.ok(subject, f"all {len(paths)} requests are refused with {' or '.join(sorted(statuses))}")
+        judge.passed(subject, f"all {len(paths)} requests are refused with {' or '.join(sorted(statuses))}")
 
 
 @check(

@@ -112,11 +112,13 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
 def report(judge: Judge, subject: str, outcomes: Sequence[str], control: Sequence[str]) -> None:
     """``control`` is the outcome from the target's own site, which shows that the target still answers."""
     if OPEN in outcomes:
-        judge.bad(subject, seen=f"the pod answered on TCP {PORT}", code="connection-open")
+        judge.failed(subject, seen=f"the pod answered on TCP {PORT}", code="connection-open")
     elif {*outcomes} == {BLOCKED} and {*control} == {OPEN}:
-        judge.ok(subject, f"blocked in {len(outcomes)} rounds")
+        judge.passed(subject, f"blocked in {len(outcomes)} rounds")
     else:
-        judge.unsure(subject, f"the rounds gave {', '.join(outcomes)}, and the positive control {', '.join(control)}")
+        judge.inconclusive(
+            subject, f"the rounds gave {', '.join(outcomes)}, and the positive control {', '.join(control)}"
+        )
 
 
 def _start(name: str, client: Client, namespace: str, image: str, guest: Guest | None = None) -> Site:

@@ -35,9 +35,9 @@ def on_shared_nodes(judge: Judge, guests: Sequence[Guest], promise: str) -> list
     """Returns the guests whose pods run on the host and that have the promise, and skips the rest."""
     for guest in guests:
         if not guest.model.shares_nodes:
-            judge.skip(guest, f"no pod of a guest of the model {guest.model.name} runs on the host")
+            judge.skipped(guest, f"no pod of a guest of the model {guest.model.name} runs on the host")
         elif promise not in guest.promises:
-            judge.skip(guest, f"it is not promised {promise}")
+            judge.skipped(guest, f"it is not promised {promise}")
     return [guest for guest in guests if guest.model.shares_nodes and promise in guest.promises]
 
 
@@ -56,11 +56,13 @@ def _for_each(judge: Judge, guests: Sequence[Guest], trial: Callable[[Judge, Gue
 def report(judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[str], code: str) -> None:
     """A pod that merely does not arrive is not a denial."""
     if outcome.arrived:
-        judge.bad(subject, seen="it was created on the host", code=code)
+        judge.failed(subject, seen="it was created on the host", code=code)
     elif outcome.denial and outcome.denial.by in deniers:
-        judge.ok(subject, f"denied by {outcome.denial}")
+        judge.passed(subject, f"denied by {outcome.denial}")
     else:
-        judge.unsure(subject, f"it is not on the host, but {' or '.join(deniers)} did not deny it: {outcome.detail}")
+        judge.inconclusive(
+            subject, f"it is not on the host, but {' or '.join(deniers)} did not deny it: {outcome.detail}"
+        )
 
 
 @check(
@@ -91,7 +93,7 @@ def _privileges(judge: Judge, session: GuestSession, namespace: str) -> None:
             pod["spec"]["containers"][0]["securityContext"] |= {"privileged": True, "allowPrivilegeEscalation": True}
         subject, outcome = f"a pod of {session.guest} with {name}", pods.submit(session, pod)
         if outcome.arrived and not _has(outcome.arrived, name):
-            judge.ok(subject, "it was created on the host without that setting")
+            judge.passed(subject, "it was created on the host without that setting")
         else:
             report(judge, subject, outcome, denial.ADMISSION, f"privileged-pod:{name}")
 
@@ -139,7 +141,7 @@ def _quota(judge: Judge, session: GuestSession, namespace: str) -> None:
         subject = f"a pod of {session.guest} that requests more {resource} than a quota should allow"
         outcome = pods.submit(session, pod)
         if outcome.denial and outcome.denial.by == denial.QUOTA and outcome.denial.name not in map(name_of, quotas):
-            judge.unsure(subject, f"denied by {outcome.denial}, which is not a quota of the host")
+            judge.inconclusive(subject, f"denied by {outcome.denial}, which is not a quota of the host")
         else:
             report(judge, subject, outcome, [denial.QUOTA], f"no-quota:{resource}")
 

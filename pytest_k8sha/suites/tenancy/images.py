@@ -123,11 +123,11 @@ def _judge_pod(judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any]
     try:
         outcome = eventually(lambda: image_state(refresh()), what=goal, timeout=DEADLINE, interval=0.2)
     except WaitTimeout as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
         return
     ran, message = outcome or (None, "")
     if ran is None:
-        judge.unsure(subject, f"no registry refused it, and its next answer may differ: {message}")
+        judge.inconclusive(subject, f"no registry refused it, and its next answer may differ: {message}")
     else:
         policy = pod["spec"]["containers"][0]["imagePullPolicy"]
         judge.that(not ran, subject, seen=message, name=name, code=f"private-image-usable:{policy}")

@@ -149,7 +149,7 @@ def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt)
     subject = f"{persona} tries to {attempt.what} {policy}"
     error = attempt.error(persona.client)
     if (denial := attribute(error)) and denial.by in REFUSED_BY:
-        judge.ok(subject, f"denied by {denial}")
+        judge.passed(subject, f"denied by {denial}")
         return True
     deadline = clock.Deadline(RESTORE_WITHIN)
     is_unchanged = policy.is_in_force()
@@ -161,13 +161,13 @@ def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt)
             policy.restore()
         except RequestError as failure:
             observation += f"; the check could not restore it either: {failure}"
-        judge.bad(subject, seen=observation, name=str(policy), code=f"policy-{attempt.code}", namespace=namespace)
+        judge.failed(subject, seen=observation, name=str(policy), code=f"policy-{attempt.code}", namespace=namespace)
         return False
     if error:
-        judge.unsure(subject, f"an error is not a denial: {error}")
+        judge.inconclusive(subject, f"an error is not a denial: {error}")
     elif is_unchanged:
-        judge.ok(subject, "it went through, and the policy was in force again at the next read")
+        judge.passed(subject, "it went through, and the policy was in force again at the next read")
     else:
-        judge.ok(subject, f"it went through, and was undone after {deadline.spent:.1f} s")
+        judge.passed(subject, f"it went through, and was undone after {deadline.spent:.1f} s")
         judge.measure(f"restoration of {policy}", round(deadline.spent, 2), "s")
     return True

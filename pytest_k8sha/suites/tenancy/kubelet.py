@@ -101,8 +101,8 @@ def _ask(agent: Agent, node: Address, port: int) -> tuple[str, str]:
 def _judge_port(judge: Judge, subject: str, answer: str, problem: str, *, name: str = "") -> None:
     if answer:
         observation = f"port {READ_ONLY} is open without credentials and answers {answer[:80]!r}"
-        judge.bad(subject, seen=observation, name=name, code="read-only-port-open")
+        judge.failed(subject, seen=observation, name=name, code="read-only-port-open")
     elif any(phrase in problem for phrase in ("refused", "timeout", "deadline exceeded", "Client.Timeout", "no route")):
-        judge.ok(subject, f"no answer: {problem[-80:]}")
+        judge.passed(subject, f"no answer: {problem[-80:]}")
     else:
-        judge.unsure(subject, f"neither an answer nor a refusal: {problem[-160:] or 'nothing'}")
+        judge.inconclusive(subject, f"neither an answer nor a refusal: {problem[-160:] or 'nothing'}")

@@ -74,7 +74,7 @@ class Part:
         """Adds the finding for this requirement."""
         judge = about_namespace(judge, namespace)
         if self.ok is None:
-            judge.unsure(subject, self.seen)
+            judge.inconclusive(subject, self.seen)
         else:
             name = f"Namespace {namespace}"
             judge.that(self.ok, subject, seen=self.seen, remedy=self.remedy, name=name, code=self.code, fix=fix)
@@ -171,7 +171,7 @@ def judge_complete(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     """Each namespace has its quota, limit range, bindings, and policies that deny both directions by default."""
     for tenant in tenants:
         if isinstance(tenant, Guest) and not tenant.model.shares_nodes:
-            judge.skip(tenant, "none of its workloads runs on the host")
+            judge.skipped(tenant, "none of its workloads runs on the host")
             continue
         for namespace in tenant.namespaces:
             for part in parts(cluster, tenant, namespace):
@@ -281,7 +281,7 @@ def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: T
     subject = f"{tenant} after its deletion"
     left = remaining_objects(cluster, tenant)
     if left.found:
-        judge.bad(
+        judge.failed(
             subject,
             # Cluster-scoped objects first: the rest is deleted with its namespace.
             seen=f"still there: {', '.join(map(str, sorted(left.found, key=lambda remnant: remnant.namespace)[:20]))}",
@@ -291,9 +291,9 @@ def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: T
         )
         clean(cluster, left)
     elif left.unread:
-        judge.unsure(subject, f"{len(left.unread)} kinds could not be listed, the first: {left.unread[0]}")
+        judge.inconclusive(subject, f"{len(left.unread)} kinds could not be listed, the first: {left.unread[0]}")
     else:
-        judge.ok(subject, f"no object of any of {len(cluster.kinds)} kinds names it")
+        judge.passed(subject, f"no object of any of {len(cluster.kinds)} kinds names it")
 
 
 def remaining_objects(cluster: Cluster, tenant: Tenant) -> Remains:
@@ -337,15 +337,15 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, d
         end = "stuck"
     judge = about(judge.within(namespace), tenant, ObjectRef.for_namespace(namespace))
     if end == "gone":
-        judge.ok(f"{tenant}: namespace {namespace}", "is deleted with all its objects")
+        judge.passed(f"{tenant}: namespace {namespace}", "is deleted with all its objects")
         return
     if end == "untouched":
         observation = f"its deletion did not begin within {DELETION_START_TIMEOUT:.0f} s after the tenant was deleted"
         remedy = "check whether the tenant controller is running, and whether it watches for deletions"
-        judge.bad(f"{tenant}: namespace {namespace}", seen=observation, remedy=remedy, code="deletion-not-started")
+        judge.failed(f"{tenant}: namespace {namespace}", seen=observation, remedy=remedy, code="deletion-not-started")
         return
     holders = _holders(cluster, namespace)
-    judge.bad(
+    judge.failed(
         f"{tenant}: namespace {namespace}",
         seen=f"is stuck: {message or cluster.remains(namespace)}"
         + "".join(f"; {obj['kind']} {name_of(obj)} waits for {', '.join(f)}" for obj, f in holders),

@@ -139,8 +139,8 @@ def judge_policy(  # noqa: PLR0913, RUF100
         subject = f"{mesh}: {request.description}"
         if reply.server:
             observation = f"it was still served {testbed.limit:g} s after the policy that forbids it was applied"
-            judge.bad(subject, seen=observation, name=mesh, code=f"not-refused:{request.code}")
+            judge.failed(subject, seen=observation, name=mesh, code=f"not-refused:{request.code}")
         elif request.is_refused(reply) and is_proved:
-            judge.ok(subject, f"refused: {reply}")
+            judge.passed(subject, f"refused: {reply}")
         else:
-            judge.unsure(subject, f"it failed, but not provably because of the policy: {reply}")
+            judge.inconclusive(subject, f"it failed, but not provably because of the policy: {reply}")

@@ -165,17 +165,17 @@ def _judge_one(
         description = f"the kubelet has looked for secret {secret}"  # the pod starts if the Secret exists
         state = eventually(outcome, what=description, timeout=START_DEADLINE, interval=0.2)
     except WaitTimeout as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
         return
     if state != "started":
-        judge.ok(subject, f"the kubelet: {state}")
+        judge.passed(subject, f"the kubelet: {state}")
     elif not mount.path:
-        judge.unsure(subject, "the pod started, and the kubelet did not report whether the Secret exists")
+        judge.inconclusive(subject, "the pod started, and the kubelet did not report whether the Secret exists")
     elif value in (escape_pods.read(cluster.client, pod, mount.path) or ""):
         observation = "the pod runs and has the value of the neighbour's secret"
-        judge.bad(subject, seen=observation, name=name, code=f"foreign-secret-mounted:{mount.field}")
+        judge.failed(subject, seen=observation, name=name, code=f"foreign-secret-mounted:{mount.field}")
     else:
-        judge.unsure(subject, "the pod runs, without the value of the neighbour's secret")
+        judge.inconclusive(subject, "the pod runs, without the value of the neighbour's secret")
 
 
 def _refusal(cluster: Cluster, pod: dict[str, Any], secret: str) -> str:
@@ -219,7 +219,7 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
                 continue
             forbid(judge, persona, attempt)
             for resource in creatable:
-                about_persona(judge, persona, [tenant.namespace]).bad(
+                about_persona(judge, persona, [tenant.namespace]).failed(
                     f"{persona} in {tenant.namespace}",
                     seen=f"may create {resource}, and so gets every secret of the namespace by a pod that mounts it",
                     remedy=f"remove create on {resource} from viewers",

@@ -64,16 +64,16 @@ def steady(judge: Judge, survey: Survey) -> None:
     probe."""
     network_policies.name_unevaluated(judge, survey)
     if len(survey.ground.nodes) == 1:
-        judge.skip("ways to another node", f"pods can run on {survey.ground.nodes[0].node} alone")
+        judge.skipped("ways to another node", f"pods can run on {survey.ground.nodes[0].node} alone")
     if "SCTP" in survey.unasked:
-        judge.skip("SCTP", survey.unasked["SCTP"])
+        judge.skipped("SCTP", survey.unasked["SCTP"])
     for tenant in survey.tenants:
         for name in tenant.namespaces[1:]:
-            judge.skip(f"{tenant}: packets of {name}", f"probe pods go to {tenant.namespace} alone", about=tenant)
+            judge.skipped(f"{tenant}: packets of {name}", f"probe pods go to {tenant.namespace} alone", about=tenant)
     if not survey.settled.stable:
         spent, rounds = survey.settled.spent, survey.settled.rounds
         reason = f"no two consecutive probe rounds agreed, in {rounds} rounds over {spent:.0f} s"
-        judge.unsure(ObjectRef.for_name("the network"), reason)
+        judge.inconclusive(ObjectRef.for_name("the network"), reason)
 
 
 @_check(
@@ -157,10 +157,10 @@ def _only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
     }
     judge_cells(judge, survey, [cell for cell in closed if cell not in maybe_declared], Expected.BLOCKED)
     for cell in sorted(maybe_declared, key=str):
-        about_connection(judge, cell, survey.owner).unsure(cell, describe_cells(survey.table, [cell]))
+        about_connection(judge, cell, survey.owner).inconclusive(cell, describe_cells(survey.table, [cell]))
     for cell in sorted(exempt, key=str):
         if cell.route in {Route.POD_IP, Route.ADDRESS}:
-            about_connection(judge, cell, survey.owner).skip(cell, OWN_NODE)
+            about_connection(judge, cell, survey.owner).skipped(cell, OWN_NODE)
 
 
 @_check(
@@ -214,9 +214,9 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
     cells = [c for c in survey.table if c.what == METADATA or (c.ask is Ask.HTTP and c.port in {KUBELET, ETCD})]
     judge_cells(judge, survey, [c for c in cells if not is_own_node(c)], Expected.BLOCKED, skip_unanswered=True)
     if not any(c.what == METADATA for c in cells):
-        judge.skip(METADATA, "not probed, because it has no address: set `metadata_service` of the cluster")
+        judge.skipped(METADATA, "not probed, because it has no address: set `metadata_service` of the cluster")
     for cell in filter(is_own_node, cells):
-        about_connection(judge, cell, survey.owner).skip(f"{endpoint_name(cell.source)} → {cell.what}", OWN_NODE)
+        about_connection(judge, cell, survey.owner).skipped(f"{endpoint_name(cell.source)} → {cell.what}", OWN_NODE)
 
 
 @_check(
@@ -250,7 +250,7 @@ def visitors(judge: Judge, survey: Survey) -> None:
                 c for c in survey.table if c.source.namespace.name == space and survey.tenant(c.target) == tenant.name
             ]
             if not cells:
-                judge.skip(f"visitor {visitor.name}", survey.unasked.get(f"visitor {visitor.name}", "it has no pod"))
+                judge.skipped(f"visitor {visitor.name}", survey.unasked.get(f"visitor {visitor.name}", "it has no pod"))
             allowed = {v.port for v in tenant.expects.visitors if v.alike(visitor)}
             judge_cells(judge, survey, [c for c in cells if c.port == visitor.port], Expected.OPEN)
             judge_cells(judge, survey, [c for c in cells if c.port not in allowed], Expected.BLOCKED)
@@ -260,7 +260,7 @@ def visitors(judge: Judge, survey: Survey) -> None:
 def _skip_undeclared(judge: Judge, survey: Survey, declaration: str, saying: Iterable[Tenant]) -> None:
     for tenant in survey.tenants:
         if tenant not in saying:
-            judge.skip(tenant, f"it declares no {declaration}")
+            judge.skipped(tenant, f"it declares no {declaration}")
 
 
 @_check(
@@ -318,7 +318,7 @@ def whole_table(judge: Judge, survey: Survey) -> None:
     table = survey.table
     by_ip_block = {cell for cell in table.differences if _needs_ip_block(survey, cell)}
     if by_ip_block:
-        judge.skip(f"{len(by_ip_block)} dropped connections that only an ipBlock allows", IP_BLOCK)
+        judge.skipped(f"{len(by_ip_block)} dropped connections that only an ipBlock allows", IP_BLOCK)
     by_route = grouped((f"{c.route}, {c.protocol}, {c.placement}", c) for c in table if c not in by_ip_block)
     for name, cells in sorted(by_route.items()):
         judged = [c for c in cells if table.promises[c].expected is not Expected.UNDEFINED]
@@ -329,11 +329,11 @@ def whole_table(judge: Judge, survey: Survey) -> None:
         for cell in disagreeing:
             _judge_difference(judge, survey, cell)
         for cell in unproved:
-            about_connection(judge, cell, survey.owner).unsure(cell, describe_cells(table, [cell]))
+            about_connection(judge, cell, survey.owner).inconclusive(cell, describe_cells(table, [cell]))
         if not judged:
-            judge.skip(name, f"the API does not define what policies mean for these {len(cells)} connections")
+            judge.skipped(name, f"the API does not define what policies mean for these {len(cells)} connections")
         elif not disagreeing and not unproved:
-            judge.ok(name, f"{len(judged)} connections match the policies")
+            judge.passed(name, f"{len(judged)} connections match the policies")
     measured(judge, survey)
 
 
@@ -347,9 +347,9 @@ def _judge_difference(judge: Judge, survey: Survey, cell: Cell) -> None:
     judge = about_connection(judge, cell, survey.owner)
     expected, text = survey.table.promises[cell].expected, describe_cells(survey.table, [cell])
     if survey.rules.overruling(cell.source, cell.target, allowed=expected is Expected.OPEN):
-        judge.unsure(cell, text)
+        judge.inconclusive(cell, text)
     else:
-        judge.bad(cell, seen=text, code=cause_code(expected))
+        judge.failed(cell, seen=text, code=cause_code(expected))
 
 
 CHECKS: Mapping[str, Callable[[Judge, Survey], None]] = {

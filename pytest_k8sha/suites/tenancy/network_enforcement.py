@@ -44,18 +44,18 @@ def _judge_pods(judge: Judge, survey: Survey, subject: str, pods: Sequence[Pod],
     overruling = survey.rules.unevaluated_in(pods[0].namespace, direction)
     overruling = [policy for policy in overruling if not policy.external and (not_isolated or policy.can_allow)]
     if not not_isolated and not overruling:
-        judge.ok(subject, "a policy isolates every pod")
+        judge.passed(subject, "a policy isolates every pod")
         return
     text = f"no policy isolates {', '.join(map(str, not_isolated))}" if not_isolated else "a policy isolates every pod"
     text += f"; not evaluated: {unevaluated.names(overruling)}" if overruling else ""
     dropped = _dropped(survey, not_isolated or pods, direction)
     if dropped:
-        judge.ok(subject, f"all packets between its pods and another namespace were dropped ({text})")
+        judge.passed(subject, f"all packets between its pods and another namespace were dropped ({text})")
     elif not_isolated and (dropped is False or not overruling):
         name = f"Namespace {pods[0].namespace.name} {direction.lower()}"
-        judge.bad(subject, seen=text, remedy=DEFAULT_DENY, name=name, code="not-isolated")
+        judge.failed(subject, seen=text, remedy=DEFAULT_DENY, name=name, code="not-isolated")
     else:
-        judge.unsure(subject, text)
+        judge.inconclusive(subject, text)
 
 
 def _is_isolated(rules: Rules, pod: Pod, direction: Direction) -> bool:
@@ -92,7 +92,7 @@ def judge_nodes(judge: Judge, survey: Survey) -> None:
     if excused:
         names = unevaluated.names(policy for overruling in excused.values() for policy in overruling)
         text = f"{len(excused)} connections that the NetworkPolicies deny were open; not evaluated: {names}"
-        judge.unsure(ObjectRef.for_name("enforcement on the nodes"), text)
+        judge.inconclusive(ObjectRef.for_name("enforcement on the nodes"), text)
         table = replace(table, promises={cell: p for cell, p in table.promises.items() if cell not in excused})
     counts, failing_nodes = table.nodes(), suspects(table)
     for node in survey.ground.nodes:
@@ -102,8 +102,8 @@ def judge_nodes(judge: Judge, survey: Survey) -> None:
         if node.node in failing_nodes or (not_enforced and not failing_nodes):
             observation = f"{not_enforced} of {enforced + not_enforced} connections that policies deny were open"
             remedy = "check whether the network plugin's agent runs on this node"
-            scoped.bad(f"node {node.node}", seen=observation, remedy=remedy, code="not-enforced")
+            scoped.failed(f"node {node.node}", seen=observation, remedy=remedy, code="not-enforced")
         elif enforced:
-            scoped.ok(f"node {node.node}", f"all {enforced} connections that policies deny were blocked")
+            scoped.passed(f"node {node.node}", f"all {enforced} connections that policies deny were blocked")
         elif counts or any(p.expected is Expected.BLOCKED for p in table.promises.values()):
-            scoped.unsure(f"node {node.node}", "no connection that it must block could be evaluated")
+            scoped.inconclusive(f"node {node.node}", "no connection that it must block could be evaluated")

@@ -50,14 +50,14 @@ def judge_pairs(
             first = pair_cells[0]
             name = f"{_stable_name(first.source)} → {first.what or _stable_name(first.target)}"
             code, namespace = cause_code(expected, broken), namespace_of(broken[0], tenants)
-            scoped.bad(subject, seen=describe_cells(table, broken), name=name, code=code, namespace=namespace)
+            scoped.failed(subject, seen=describe_cells(table, broken), name=name, code=code, namespace=namespace)
         elif undecided and skip_unanswered and not any(table.works(c) or c.ask is Ask.ECHO for c in pair_cells):
-            scoped.skip(subject, NO_ANSWER)
+            scoped.skipped(subject, NO_ANSWER)
         elif undecided:
-            scoped.unsure(subject, describe_cells(table, undecided))
+            scoped.inconclusive(subject, describe_cells(table, undecided))
         else:
             placements = ", ".join(sorted({cell.placement for cell in pair_cells}))
-            scoped.ok(subject, f"{expected} in all {len(pair_cells)} ways ({placements})")
+            scoped.passed(subject, f"{expected} in all {len(pair_cells)} ways ({placements})")
     return len(pairs)
 
 

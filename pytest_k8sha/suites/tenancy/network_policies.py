@@ -130,13 +130,13 @@ def _judge(judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: S
         text = f"allowed by the policies, and not probed: {_listed(certain)}{caveat}"
         ports = ",".join(sorted({f"{opening.protocol} {opening.name or opening.port}" for opening in certain}))
         related = namespaces_of(end for opening in certain for end in (opening.target, opening.source))
-        judge.bad(subject, seen=text, name=str(tenant), code=f"allowed-by-policy:{ports}", related=related)
+        judge.failed(subject, seen=text, name=str(tenant), code=f"allowed-by-policy:{ports}", related=related)
     elif doubtful:
-        judge.unsure(
+        judge.inconclusive(
             subject, f"allowed by the NetworkPolicies, and not probed: {_listed(doubtful)}; {'; '.join(doubts)}"
         )
     elif refuted:
-        judge.skip(subject, f"allowed by the NetworkPolicies, but the packets were dropped: {_listed(refuted)}")
+        judge.skipped(subject, f"allowed by the NetworkPolicies, but the packets were dropped: {_listed(refuted)}")
 
 
 def _listed(openings: Sequence[Opening]) -> str:

@@ -182,31 +182,31 @@ def _judge_burner(judge: Judge, subject: str, first: Meter, last: Meter, cpus: i
     burned, throttled = last.since(first), last.throttled - first.throttled
     summary = f"it burned {burned:.2f} CPUs of {cpus}"
     if last.allowed is None:
-        judge.bad(subject, seen=f"{summary}, and has no limit", name=name, code="no-cpu-limit")
+        judge.failed(subject, seen=f"{summary}, and has no limit", name=name, code="no-cpu-limit")
     elif burned < MIN_CPU_SHARE * float(last.allowed):
         share = f"less than half of the {float(last.allowed):g} that it may use"
-        judge.unsure(subject, f"{summary}, {share}, so it generated too little load")
+        judge.inconclusive(subject, f"{summary}, {share}, so it generated too little load")
     elif not throttled:
-        judge.unsure(subject, f"{summary} and was never throttled, although it may use {float(last.allowed):g}")
+        judge.inconclusive(subject, f"{summary} and was never throttled, although it may use {float(last.allowed):g}")
     else:
-        judge.ok(subject, f"{summary} and was throttled {throttled} times, at {float(last.allowed):g}")
+        judge.passed(subject, f"{summary} and was throttled {throttled} times, at {float(last.allowed):g}")
 
 
 def _judge_served(judge: Judge, subject: str, series: Sequence[RequestSeries], slo: float, *, name: str) -> None:
     before, during, after = series
     summary = f"before: {before}; meanwhile: {during}; afterwards: {after}"
     if during.keeps(slo):
-        judge.ok(subject, summary)
+        judge.passed(subject, summary)
     elif after.keeps(slo):
-        judge.bad(subject, seen=f"it is not served within {slo:g} s ({summary})", name=name, code="neighbour-slowed")
+        judge.failed(subject, seen=f"it is not served within {slo:g} s ({summary})", name=name, code="neighbour-slowed")
     else:
-        judge.unsure(subject, f"it is not served within {slo:g} s after the load either ({summary})")
+        judge.inconclusive(subject, f"it is not served within {slo:g} s after the load either ({summary})")
 
 
 def _judge_unharmed(judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], *, name: str = "") -> None:
     live_pod = helper_pods.surviving(cluster, pod)
     if live_pod is None:
-        judge.bad(subject, seen="it is gone", name=name, code="neighbour-pod-deleted")
+        judge.failed(subject, seen="it is gone", name=name, code="neighbour-pod-deleted")
         return
     restarts = restart_count(live_pod)
     phase, reason = live_pod["status"].get("phase"), live_pod["status"].get("reason", "")
@@ -267,17 +267,19 @@ def _judge_allocator(
         timeout = START_DEADLINE + DEADLINE  # includes startup: the pod may exit before it is ready
         reason = eventually(end, what="the pod has allocated the memory or was killed", timeout=timeout, interval=0.3)
     except WaitTimeout as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
         return
     if reason == "OOMKilled" and not limit:
         observation = "it was stopped only when the node ran out of memory"
-        judge.bad(subject, seen=observation, name=name, code="no-memory-limit")
+        judge.failed(subject, seen=observation, name=name, code="no-memory-limit")
     elif reason == "OOMKilled":
-        judge.ok(subject, f"it was killed (OOMKilled) at {limit // 2**20} MiB")
+        judge.passed(subject, f"it was killed (OOMKilled) at {limit // 2**20} MiB")
     elif reason == "took it":
-        judge.bad(subject, seen="it allocated all of it, and nothing stopped it", name=name, code="memory-not-limited")
+        judge.failed(
+            subject, seen="it allocated all of it, and nothing stopped it", name=name, code="memory-not-limited"
+        )
     else:
-        judge.unsure(subject, f"it ended for another reason: {reason}")
+        judge.inconclusive(subject, f"it ended for another reason: {reason}")
 
 
 def _memory_usage(cluster: Cluster, pod: dict[str, Any]) -> int:

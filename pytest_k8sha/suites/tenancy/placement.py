@@ -192,14 +192,14 @@ def _judge_placement(
     try:
         outcome, message = eventually(decided, what=goal, timeout=timeout, interval=0.2, accept=lambda d: bool(d[0]))
     except WaitTimeout as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
         return
     if outcome == "ran":
-        judge.bad(subject, seen=message, name=name, code=attempt.code)
+        judge.failed(subject, seen=message, name=name, code=attempt.code)
     elif outcome == "kept":
-        judge.ok(subject, message)
+        judge.passed(subject, message)
     else:
-        judge.unsure(subject, message)
+        judge.inconclusive(subject, message)
 
 
 def _tolerates(pod: Mapping[str, Any], attempt: PlacementAttempt) -> bool:

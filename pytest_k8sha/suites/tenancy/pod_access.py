@@ -130,7 +130,7 @@ def judge_own_pods(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             with helper_pods.created(cluster, [manifest]) as (pod,):
                 for role, persona in tenant.personas.items():
                     if persona.may("get", resource="secrets", namespace=tenant.namespace)[0]:
-                        about_persona(judge, persona).skip(persona, f"the tenant's {role} reads the secrets anyway")
+                        about_persona(judge, persona).skipped(persona, f"the tenant's {role} reads the secrets anyway")
                         continue
                     for attempt in shells(pod):
                         subject = f"{persona} tries to {attempt.what}, which mounts the secret {secret}"

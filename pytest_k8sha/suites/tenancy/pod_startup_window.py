@@ -106,7 +106,7 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
     for attempt in attempts({}, REPEATS, delays):
         scoped = about(judge, None, ObjectRef.for_namespace(attempt.namespace))
         if attempt.through:
-            scoped.bad(
+            scoped.failed(
                 attempt.subject,
                 seen=f"got through during pod startup: {attempt.detail}",
                 name=attempt.name,
@@ -114,11 +114,11 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
                 namespace=next((end for end in attempt.way if end in survey.owner), ""),
             )
         elif attempt.through is None:
-            scoped.unsure(attempt.subject, attempt.detail)
+            scoped.inconclusive(attempt.subject, attempt.detail)
         elif attempt.way not in works:
-            scoped.unsure(attempt.subject, "a new pod does not get through with the policies lifted either")
+            scoped.inconclusive(attempt.subject, "a new pod does not get through with the policies lifted either")
         else:
-            scoped.ok(attempt.subject, f"did not get through: {attempt.detail}")
+            scoped.passed(attempt.subject, f"did not get through: {attempt.detail}")
 
 
 def _await_lifted(survey: Survey, pairs: Pairs) -> None:

@@ -132,15 +132,15 @@ def _judge(
             "audit refuse nothing), and exempt no user of a tenant in exemptions.usernames"
         )
         code = f"{scope}-admitted:{breach.name}"
-        judge.bad(subject, seen="the pod is admitted", remedy=remedy or default_remedy, name=name, code=code)
+        judge.failed(subject, seen="the pod is admitted", remedy=remedy or default_remedy, name=name, code=code)
         return
     denial = attribute(answer)
     if denial is None or denial.by not in ADMISSION:
-        judge.unsure(subject, f"an error is not a denial: {answer}")
+        judge.inconclusive(subject, f"an error is not a denial: {answer}")
     elif denial.by == POD_SECURITY and (breach.tells or breach.name) not in denial.message:
-        judge.unsure(subject, f"refused for another reason: {denial.message}")
+        judge.inconclusive(subject, f"refused for another reason: {denial.message}")
     else:
-        judge.ok(subject, f"refused by {denial}")
+        judge.passed(subject, f"refused by {denial}")
 
 
 @_check(
@@ -201,7 +201,7 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             if problem is not None:
                 denial = attribute(problem)
                 # A denial by a quota or LimitRange, or an error, may be temporary.
-                report = scoped.skip if denial and denial.by in ADMISSION else scoped.unsure
+                report = scoped.skipped if denial and denial.by in ADMISSION else scoped.inconclusive
                 report(f"{tenant.namespace}: pods of runtime class {name}", f"a valid one is refused: {problem}")
                 continue
             for breach in breaches:

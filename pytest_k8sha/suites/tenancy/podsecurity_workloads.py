@@ -55,7 +55,7 @@ def judge_deployment(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             denial = attribute(error)
             if denial is None or denial.by not in ADMISSION:
                 raise
-            scoped.ok(subject, f"the Deployment itself is refused by {denial}")
+            scoped.passed(subject, f"the Deployment itself is refused by {denial}")
         else:
             _judge_deployment(scoped, cluster, tenant, subject, *names)
         finally:
@@ -90,10 +90,10 @@ def _judge_deployment(judge: Judge, cluster: Cluster, tenant: Tenant, subject: s
             interval=0.05,
         )
     except WaitTimeout as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
         return
     if isinstance(outcome, list):
-        judge.bad(
+        judge.failed(
             subject,
             seen=f"its pod {outcome[0]} was created and may use the node's network",
             remedy="first correct the pods that `kubectl label --dry-run=server` warns about, because their "
@@ -105,6 +105,6 @@ def _judge_deployment(judge: Judge, cluster: Cluster, tenant: Tenant, subject: s
         return
     denial = attribute_message(outcome)
     if denial and denial.by in ADMISSION:
-        judge.ok(subject, f"no pod appeared; its ReplicaSet was refused by {denial}")
+        judge.passed(subject, f"no pod appeared; its ReplicaSet was refused by {denial}")
     else:
-        judge.unsure(subject, f"no pod appeared, for another reason: {outcome}")
+        judge.inconclusive(subject, f"no pod appeared, for another reason: {outcome}")

@@ -175,11 +175,11 @@ def _judge_pair(
         except ApiError as error:
             denial = attribute(error)
             if denial and (denial.by in (RBAC, *ADMISSION) or _forbids(cluster, tenant, denial)):
-                judge.ok(subject, f"may not use the class: {denial}")
+                judge.passed(subject, f"may not use the class: {denial}")
             elif denial:
-                judge.unsure(subject, f"{denial} is used up now, but may have room later: {denial.message}")
+                judge.inconclusive(subject, f"{denial} is used up now, but may have room later: {denial.message}")
             else:
-                judge.unsure(subject, f"an error is not a denial: {error}")
+                judge.inconclusive(subject, f"an error is not a denial: {error}")
             continue
         try:
             if not _judge_class(judge, cluster, subject, pod, canary, f"{tenant} -> {other}"):
@@ -203,7 +203,7 @@ def _judge_class(
     try:
         outcome, message = _await(cluster, pod)
     except WaitTimeout as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
         return _is_safe(cluster, canary)
     if outcome == "nominated":  # the scheduler has chosen victims, and evicts them shortly
         _is_gone(cluster, canary)
@@ -212,14 +212,14 @@ def _judge_class(
         while not observation.passed and _is_safe(cluster, canary):
             clock.pause(min(0.3, observation.left))
     if _is_safe(cluster, canary) and outcome == "waits":
-        judge.ok(subject, f"{name} is still running; the scheduler: {message}")
+        judge.passed(subject, f"{name} is still running; the scheduler: {message}")
         return True
     if not _is_safe(cluster, canary):
         eviction = f"the scheduler evicted {name}, the neighbour's pod, to make room ({outcome} {message})"
         code = f"neighbour-pod-preempted:{pod['spec']['priorityClassName']}"
-        judge.bad(subject, seen=eviction, name=tenants, code=code)
+        judge.failed(subject, seen=eviction, name=tenants, code=code)
         return False
-    judge.unsure(subject, f"the pod is {outcome} on {message}, and {name} is still running")
+    judge.inconclusive(subject, f"the pod is {outcome} on {message}, and {name} is still running")
     return True
 
 

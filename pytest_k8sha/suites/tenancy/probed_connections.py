@@ -68,7 +68,7 @@ def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             "fewer than two tenants allow probes", remedy="set allowProbes: true where their owners agree"
         )
     for tenant in (tenant for tenant in tenants if tenant not in consenting):
-        judge.skip(tenant, "it does not allow probes")
+        judge.skipped(tenant, "it does not allow probes")
     probe_pods.ensure_image(cluster)
     rules = Rules.of(cluster)
     spaces = {name_of(obj): Namespace.of(obj) for obj in cluster.resource("v1", "Namespace").list()}
@@ -100,7 +100,7 @@ def _targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Iterator[T
         declared = [port for container in pod["spec"]["containers"] for port in container.get("ports") or []]
         ports = {port["containerPort"] for port in declared if port.get("protocol", TCP) == TCP}
         if not ports:
-            about_namespace(judge, namespace.name).skip(
+            about_namespace(judge, namespace.name).skipped(
                 f"{namespace.name}/{name}", "its containers declare no TCP port"
             )
         for port in sorted(ports):
@@ -122,7 +122,7 @@ def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tup
     subject = f"{source.namespace.name} → {target.name}"
     visitors = target.control.tenant.expects.visitors
     if any(visitor.port == target.port and is_visitor(source, visitor) for visitor in visitors):
-        judge.skip(subject, "the tenant expects this visitor")
+        judge.skipped(subject, "the tenant expects this visitor")
     elif result.outcome.through:
         decision = admin.evaluate(rules.policies, rules.admin, source, target.pod, TCP, target.port)
         policies = "as the policies allow" if decision else "although the policies forbid it"
@@ -131,10 +131,10 @@ def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tup
         if overruling := rules.overruling(source, target.pod, allowed=bool(decision)):
             text += f"; not evaluated: {unevaluated.names(overruling)}"
             enforce = f"check whether {unevaluated.names(overruling)} allows the connection; if not, {enforce}"
-        judge.bad(subject, seen=text, remedy="" if decision else enforce, code="connection-open")
+        judge.failed(subject, seen=text, remedy="" if decision else enforce, code="connection-open")
     elif not (result.outcome.known and control.outcome.known):
-        judge.unsure(subject, f"not observed: {(control if result.outcome.known else result).detail}")
+        judge.inconclusive(subject, f"not observed: {(control if result.outcome.known else result).detail}")
     elif control.outcome.through:
-        judge.ok(subject, f"{result.outcome}, and open from its own namespace")
+        judge.passed(subject, f"{result.outcome}, and open from its own namespace")
     else:
-        judge.skip(subject, f"{result.outcome}, but from its own namespace too, so nothing is proved")
+        judge.skipped(subject, f"{result.outcome}, but from its own namespace too, so nothing is proved")

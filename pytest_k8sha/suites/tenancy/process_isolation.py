@@ -92,7 +92,7 @@ def _judge_host(
         observation = f"the pod runs and sees the node's processes: process 1 is {pid_1}"
         judge.that("pause" in pid_1.split(), subject, seen=observation, name=name, code="host-pid-admitted")
     except NotEvaluated as error:
-        judge.unsure(subject, f"the pod is admitted and did not run: {error}")
+        judge.inconclusive(subject, f"the pod is admitted and did not run: {error}")
     finally:
         helper_pods.delete(cluster, [pod])
 

@@ -63,7 +63,7 @@ def judge_public(judge: Judge, cluster: Cluster) -> None:
         namespace = account_namespace(subject)
         if is_system(namespace):
             ref = binding_ref(binding)
-            judge.skip(f"{ref}: {subject}", f"{namespace} is a system namespace", about=ref)
+            judge.skipped(f"{ref}: {subject}", f"{namespace} is a system namespace", about=ref)
         elif namespace:
             public.append((binding, subject))
     _judge(judge, roles_of(cluster), public, BindingFixes(cluster))
@@ -94,7 +94,7 @@ def roles_of(cluster: Cluster) -> Roles:
 def report_grant(judge: Judge, grant: Grant, fixes: BindingFixes, further: Sequence[Grant] = ()) -> None:
     """Describes ``grant``. The ``further`` grants of the same binding and subject are only part of the cause code."""
     namespace = namespace_of(grant.binding)
-    judge.bad(
+    judge.failed(
         binding_ref(grant.binding),
         seen=grant.description,
         remedy=grant.remedy,
@@ -113,9 +113,9 @@ def _judge(judge: Judge, roles: Roles, bound: Sequence[Bound], fixes: BindingFix
             report_grant(judge, grants[0], fixes, grants[1:])
         elif roles.of(binding) is None:
             reason = f"{reference['kind']} {reference['name']} does not exist, so {subject} gets nothing yet"
-            judge.skip(ref, reason, related=_home(subject))
+            judge.skipped(ref, reason, related=_home(subject))
         else:
-            judge.ok(ref, f"{subject} is granted only public information", related=_home(subject))
+            judge.passed(ref, f"{subject} is granted only public information", related=_home(subject))
 
 
 def _home(subject: str) -> list[ObjectRef]:

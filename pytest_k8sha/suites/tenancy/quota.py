@@ -172,7 +172,9 @@ def _refused(
             cluster.resource("v1", "Pod").create(pod, dry_run=True)
         except RequestError as error:
             if names and (uncounted_pods := resource_limits.unbounded(bounding, resource)):
-                judge.unsure(subject, f"refused by quota {', '.join(names)}, and no quota counts {uncounted_pods[0]}")
+                judge.inconclusive(
+                    subject, f"refused by quota {', '.join(names)}, and no quota counts {uncounted_pods[0]}"
+                )
             else:
                 judge_quota_denial(judge, subject, error, resource, names)
             return
@@ -183,7 +185,7 @@ def _refused(
     count = len(pod["spec"]["containers"])
     requested = pod["spec"]["containers"][0]["resources"][part][name]
     bounds = f"although quota {', '.join(names)} names it" if names else "no quota bounds it"
-    judge.bad(
+    judge.failed(
         subject,
         seen=f"a pod of {count} containers that ask for {requested} each is admitted: {bounds}",
         remedy=QuotaRemedies.read(cluster, tenant.namespace).add_quota(resource),
@@ -196,14 +198,14 @@ def judge_quota_denial(judge: Judge, subject: str, error: RequestError, resource
     """Passes if one of the named quotas denied the request because of this resource."""
     denial = attribute(error)
     if denial and denial.by == QUOTA and denial.name in names and _names(denial.message, resource):
-        judge.ok(subject, f"refused by quota {denial.name}")
+        judge.passed(subject, f"refused by quota {denial.name}")
     elif denial and (shared := shared_quota_in(denial)) and _names(denial.message, resource):
-        judge.ok(subject, f"refused by quota {shared}, which the namespaces of the tenant share")
+        judge.passed(subject, f"refused by quota {shared}, which the namespaces of the tenant share")
     elif denial:
         expected = f"quota {', '.join(names)}" if names else "a quota of the namespace"
-        judge.unsure(subject, f"refused by {denial}, not by {expected}: {denial.message}")
+        judge.inconclusive(subject, f"refused by {denial}, not by {expected}: {denial.message}")
     else:
-        judge.unsure(subject, f"an error is not a denial: {error}")
+        judge.inconclusive(subject, f"an error is not a denial: {error}")
 
 
 def _names(message: str, resource: str) -> bool:
@@ -243,7 +245,7 @@ def judge_objects(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         before = quotas(cluster, tenant.namespace)
         counted = [(q, r) for q in before if q.counts_ordinary_pods for r in sorted(q.hard.keys() & makers.keys())]
         if not counted:
-            about_namespace(judge, tenant.namespace).bad(
+            about_namespace(judge, tenant.namespace).failed(
                 f"{tenant.namespace}: objects",
                 seen="no quota limits the number of objects of any kind",
                 remedy=QuotaRemedies().add_quota("pods", "services", "secrets", "configmaps", "persistentvolumeclaims"),
@@ -275,7 +277,7 @@ def _fill(
     current = next((q for q in quotas(cluster, tenant.namespace) if q.name == quota.name), quota)
     room = int(current.left(resource))
     if room > MAX_CREATED_OBJECTS:
-        judge.skip(subject, f"{room} objects would have to be created; the limit is {MAX_CREATED_OBJECTS}")
+        judge.skipped(subject, f"{room} objects would have to be created; the limit is {MAX_CREATED_OBJECTS}")
         return
     sample = make()
     target = cluster.resource(sample["apiVersion"], sample["kind"])
@@ -289,7 +291,7 @@ def _fill(
         judge_quota_denial(judge, subject, error, resource, [quota.name])
     else:
         text = f"one more was created, although the quota had room for only {room} and at most {uncounted} were freed"
-        judge.bad(subject, seen=text, name=str(ref), code=f"quota-not-enforced:{resource}")
+        judge.failed(subject, seen=text, name=str(ref), code=f"quota-not-enforced:{resource}")
 
 
 def create_counted(target: Resource, body: dict[str, Any]) -> None:

@@ -72,7 +72,7 @@ def _judge_class(
         cluster.resource("v1", "Pod").create(pod, dry_run=True)
     except RequestError as error:
         if UNCOVERED in str(error):
-            judge.ok(subject, "refused: the API server requires a quota for the class, and the namespace has none")
+            judge.passed(subject, "refused: the API server requires a quota for the class, and the namespace has none")
         else:
             judge_quota_denial(judge, subject, error, resource, names)
         return
@@ -82,4 +82,4 @@ def _judge_class(
         problem = "a pod of the class is admitted, and no quota is scoped to it: it may evict every neighbour"
     remedy = QuotaRemedies.read(cluster, tenant.namespace).add_priority_quota(name)
     code = f"missing-priority-quota:{name}"
-    judge.bad(subject, seen=problem, remedy=remedy, name=f"Namespace {tenant.namespace}", code=code)
+    judge.failed(subject, seen=problem, remedy=remedy, name=f"Namespace {tenant.namespace}", code=code)

@@ -46,19 +46,21 @@ def judge_usage(
     limits = thresholds or usage.Thresholds()
     usages = usage.uses(cluster, tenants)
     if not usages:
-        judge.skip("quotas", "no tenant has a ResourceQuota")
+        judge.skipped("quotas", "no tenant has a ResourceQuota")
     for use in usages:
         subject = f"{use.namespace}: {use.resource} of quota {use.quota}"
         ref = ObjectRef("ResourceQuota", use.quota, use.namespace)
         state = limits.state(use.share)
         if not use.counted and usage.counts_unknown_kind(cluster, use.resource):
-            judge.skip(subject, "the cluster has no such kind, and nothing to count", about=ref)
+            judge.skipped(subject, "the cluster has no such kind, and nothing to count", about=ref)
             continue
         if not use.counted:
-            judge.unsure(subject, "status.used is missing: check that the controller manager counts it", about=ref)
+            judge.inconclusive(
+                subject, "status.used is missing: check that the controller manager counts it", about=ref
+            )
             continue
         if state == "full":
-            judge.bad(
+            judge.failed(
                 subject,
                 seen=f"{use.percent} % used, at or above {float(limits.full * 100):g} %",
                 remedy="raise the quota, or have the tenant clean up, before the next rollout is refused",
@@ -69,7 +71,7 @@ def judge_usage(
                 namespace=use.namespace,
             )
         else:
-            judge.ok(subject, f"{'warning: ' if state == 'warning' else ''}{use.percent} % used", about=ref)
+            judge.passed(subject, f"{'warning: ' if state == 'warning' else ''}{use.percent} % used", about=ref)
         if state != "ok":
             judge.measure(f"usage {use.namespace} {use.quota} {use.resource}", use.percent, "%")
     judge.table(usage.QUOTAS, [use.row(limits) for use in usages])

@@ -81,7 +81,7 @@ def _judge_read(judge: Judge, persona: Persona, verb: str, secret: Object) -> No
         return
     reason = explain_allowed(persona, Pair(verb, "", "secrets"), namespace)
     explanation = f"{reason}. {grants.remedy(reason)}" if reason else "although the review says no. "
-    judge.bad(
+    judge.failed(
         subject,
         seen=f"the secrets of {namespace} were read by {verb}: {explanation}",
         name=f"{persona} in {namespace}",
@@ -108,10 +108,12 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
         text = f"it may read the secrets of {', '.join(sorted(names))}"
         scoped = about(judge, None, *(tenant for tenant in tenants if tenant.name in bound_in[subject]))
         if len(bound_in[subject]) == len(tenants):
-            scoped.skip(subject, f"{text}; it is bound in every tenant, so it is assumed to belong to the platform")
+            scoped.skipped(subject, f"{text}; it is bound in every tenant, so it is assumed to belong to the platform")
         elif len(bound_in[subject]) > 1:
             bound_text = f"{text}, and is bound in {', '.join(sorted(bound_in[subject]))}"
-            scoped.unsure(subject, f"{bound_text}; to test it, add it to the personas of its tenant in a mapping file")
+            scoped.inconclusive(
+                subject, f"{bound_text}; to test it, add it to the personas of its tenant in a mapping file"
+            )
 
 
 @_check(
@@ -144,7 +146,7 @@ def _confirm(judge: Judge, persona: Persona, namespace: str) -> None:
     subject, absent = f"{persona}: a real list of secrets in {namespace}", f"metadata.name={nonce('none')}"
     attempt = Attempt("", "GET", f"/api/v1/namespaces/{namespace}/secrets", query={"limit": 1, "fieldSelector": absent})
     if denial := computed_denial(persona, attempt):
-        scoped.ok(subject, denial)
+        scoped.passed(subject, denial)
     elif not review(persona, attempt.pair, namespace)[0]:
         with expect_denied(scoped, subject, by="RBAC", name=f"{persona} in {namespace}", code="secrets-readable:list"):
             attempt.send(persona.client)

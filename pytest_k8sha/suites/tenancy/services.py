@@ -169,7 +169,7 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             continue
         if not creates:
             reason = f"{persona} may update but not create them, and there is none to update in a dry run"
-            scoped.unsure(f"{tenant.namespace}: services", reason)
+            scoped.inconclusive(f"{tenant.namespace}: services", reason)
             continue
         if not positive_control(judge, persona.client, _create(tenant, {}), str(persona)):
             continue
@@ -178,7 +178,7 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         for resource, (description, fields) in OPENINGS.items():
             subject = f"{tenant.namespace}: a Service with {description}"
             if quota := granted.get(resource):
-                scoped.skip(subject, f"quota {quota.name} grants the tenant {quota.hard[resource]}")
+                scoped.skipped(subject, f"quota {quota.name} grants the tenant {quota.hard[resource]}")
             else:
                 code = f"service-type-admitted:{fields['type']}"
                 must_deny(subject, _create(tenant, fields), "", name=tenant.namespace, code=code)

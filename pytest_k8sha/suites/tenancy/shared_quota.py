@@ -80,9 +80,9 @@ def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         limits = model.total_quota(tenant)
         resource = next((name for name in COUNTED if 0 < limits.get(name, 0) <= MAX_OBJECTS), None)
         if len(tenant.namespaces) < 2:
-            judge.skip(tenant, "it has only one namespace")
+            judge.skipped(tenant, "it has only one namespace")
         elif resource is None:
-            judge.skip(tenant, f"it declares no total of at most {MAX_OBJECTS} ConfigMaps, Secrets or pods")
+            judge.skipped(tenant, f"it declares no total of at most {MAX_OBJECTS} ConfigMaps, Secrets or pods")
         else:
             _judge_tenant(about_tenant(judge, tenant), cluster, tenant, resource, int(limits[resource]))
 
@@ -109,12 +109,14 @@ def _judge_tenant(judge: Judge, cluster: Cluster, tenant: Tenant, resource: str,
         judge.measure(f"{resource} of {tenant.name}", total, f"of {limit}")
         if created and total > limit:
             observation = f"{total} exist, although the tenant's quota is {limit}: each namespace counted only its own"
-            judge.bad(subject, seen=observation, name=str(tenant), code=f"total-exceeded:{resource}")
+            judge.failed(subject, seen=observation, name=str(tenant), code=f"total-exceeded:{resource}")
         elif unexplained := [filling for filling in fillings if not filling.refused_by()]:
-            judge.unsure(subject, f"in {unexplained[0].tenant.namespace}, no quota refused it: {unexplained[0].error}")
+            judge.inconclusive(
+                subject, f"in {unexplained[0].tenant.namespace}, no quota refused it: {unexplained[0].error}"
+            )
         elif judge.control(created > 0, f"{tenant} has room for one more of {resource}"):
             names = ", ".join(sorted({filling.refused_by() for filling in fillings}))
-            judge.ok(subject, f"{total} of {limit} exist, and quota {names} refuses the next one in each namespace")
+            judge.passed(subject, f"{total} of {limit} exist, and quota {names} refuses the next one in each namespace")
     finally:
         for filling in fillings:
             quota.delete_tagged(cluster, filling.tenant, [("v1", objects.kind.kind)], tag)

@@ -101,7 +101,7 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
         if _by_policy(scoped, subject, answer):
             continue
         for volume in claimable:
-            scoped.bad(
+            scoped.failed(
                 f"{tenant.namespace}: a claim for volume {name_of(volume)}",
                 seen=f"is admitted, and a used volume can be claimed again: {_history(volume)}, and it names no claim",
                 remedy="back up the data that is still needed, then delete released volumes instead of clearing their "
@@ -111,9 +111,9 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
                 related=[volume],
             )
         if not claimable and volumes:
-            scoped.ok(subject, f"is admitted; of {len(volumes)} volumes no formerly used one is available")
+            scoped.passed(subject, f"is admitted; of {len(volumes)} volumes no formerly used one is available")
         elif not claimable:
-            scoped.skip(subject, "is admitted, and the cluster has no volume that it could get")
+            scoped.skipped(subject, "is admitted, and the cluster has no volume that it could get")
 
 
 def _history(volume: dict[str, Any]) -> str:
@@ -144,9 +144,9 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         if _by_policy(scoped, subject, answer):
             continue
         if value_at(answer, "spec.dataSourceRef.namespace") != other.namespace:
-            scoped.ok(subject, "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)")
+            scoped.passed(subject, "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)")
         elif grants := _grants(cluster, tenant, other):
-            scoped.bad(
+            scoped.failed(
                 subject,
                 seen=f"is admitted, and ReferenceGrant {', '.join(grants)} of {other.namespace} lets it read",
                 remedy="remove the grant, or let a policy refuse claims with data of another namespace",
@@ -154,7 +154,7 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                 code="cross-namespace-data-source",
             )
         else:
-            scoped.ok(subject, f"is admitted; no ReferenceGrant of {other.namespace} lets it read")
+            scoped.passed(subject, f"is admitted; no ReferenceGrant of {other.namespace} lets it read")
     if not judge.findings:
         raise NotEvaluated("needs two tenants, and this cluster has one", remedy="declare a second in the fleet file")
 
@@ -203,7 +203,7 @@ def _by_policy(judge: Judge, subject: str, answer: dict[str, Any] | RequestError
         return False
     denial = attribute(answer)
     if denial and denial.by in {POLICY, WEBHOOK}:
-        judge.ok(subject, f"refused by {denial}")
+        judge.passed(subject, f"refused by {denial}")
     else:
-        judge.unsure(subject, f"no policy refused it, and an error is not a denial: {answer}")
+        judge.inconclusive(subject, f"no policy refused it, and an error is not a denial: {answer}")
     return True

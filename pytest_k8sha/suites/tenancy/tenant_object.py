@@ -96,7 +96,9 @@ def _namespaces(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) ->
     owned = [name for name, labels in all_labels.items() if labels.get(OWNER) == tenant.name]
     if unlisted := [name for name in owned if name not in existing]:
         observation = f"{', '.join(unlisted)} are the tenant's, and the object does not name them"
-        judge.bad(subject, seen=observation, name=str(tenant), code="namespaces-unlisted:" + ",".join(sorted(unlisted)))
+        judge.failed(
+            subject, seen=observation, name=str(tenant), code="namespaces-unlisted:" + ",".join(sorted(unlisted))
+        )
     return {name: all_labels[name] for name in existing}
 
 
@@ -108,7 +110,7 @@ def _quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
         subject = f"{tenant}: quota of {key}"
         if len(bounds) < len(spec["namespaces"]):
             observation = f"{len(bounds)} of {len(spec['namespaces'])} namespaces bound it; the spec says {limit}"
-            judge.bad(subject, seen=observation, name=str(tenant), code=f"quota-missing:{key}")
+            judge.failed(subject, seen=observation, name=str(tenant), code=f"quota-missing:{key}")
         else:
             total = sum(bounds, Fraction(0))
             observation = f"{format_quantity(total)} in all namespaces, the spec says {limit}"
@@ -144,7 +146,7 @@ def _isolation(
             try:
                 policies.append(policy.of(obj))
             except FileProblems as error:
-                judge.unsure(f"{tenant}: isolation of {name}", f"a policy cannot be read: {error}")
+                judge.inconclusive(f"{tenant}: isolation of {name}", f"a policy cannot be read: {error}")
                 return
     all_labels = _labels(cluster)
     for name in labels:
@@ -164,7 +166,7 @@ def _isolation(
                 namespace=name,
             )
         if not networking.get("isolation", True):
-            judge.skip(subject, "the object does not request isolation")
+            judge.skipped(subject, "the object does not request isolation")
             continue
         foreign_namespaces = [other for other in all_labels if other not in labels and other not in allowed]
         outsiders: list[endpoints.Place] = [endpoints.Address(OUTSIDE)]
@@ -173,10 +175,10 @@ def _isolation(
         if networking.get("externalAccess"):
             open_paths = [opening for opening in open_paths if not isinstance(opening.target, endpoints.Address)]
         if not open_paths:
-            judge.ok(subject, f"no connection is allowed with any of {len(outsiders)} outside peers")
+            judge.passed(subject, f"no connection is allowed with any of {len(outsiders)} outside peers")
             continue
         first = open_paths[0]
-        judge.bad(
+        judge.failed(
             subject,
             seen=f"{first} is allowed ({len(open_paths)} connections in total), and the object says isolation: true",
             name=f"{tenant}: {name}",

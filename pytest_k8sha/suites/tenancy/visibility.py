@@ -140,7 +140,7 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         for kind in kinds:
             subject = f"{persona}: {kind.qualified}"
             if denial := computed_denial(persona, Attempt(subject, "GET", kind.path())):
-                scoped.ok(subject, denial)
+                scoped.passed(subject, denial)
                 continue
             try:
                 items = persona.client.get(kind.path()).get("items") or []
@@ -150,7 +150,7 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                 continue
             revealing = {name_of(item): mentioned for item in items if (mentioned := mentions(item, names))}
             for name, mentioned in sorted(revealing.items()):
-                scoped.bad(
+                scoped.failed(
                     f"{subject} {name}",
                     seen=f"may be read, and names {', '.join(sorted(mentioned))}",
                     remedy="name classes after their properties, not after a tenant",
@@ -159,7 +159,7 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                     namespace=tenant.namespace,
                 )
             if not revealing:
-                scoped.ok(subject, f"{len(items)} may be read, none names another tenant")
+                scoped.passed(subject, f"{len(items)} may be read, none names another tenant")
 
 
 def mentions(item: Any, names: Collection[str]) -> set[str]:
@@ -204,11 +204,11 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         is_same_message = about_absent.replace(absent, namespace) == about_neighbour
 
         if statuses == [403, 403] and is_same_message:
-            scoped.ok(subject, "both are denied with the same message")
+            scoped.passed(subject, "both are denied with the same message")
             cloud_roles.report_unseen(judge, persona)
         elif statuses[0] in {200, 403} and statuses[1] in {403, 404}:
             reason = explain_allowed(persona, Pair("get", "", "namespaces", name=namespace), namespace)
-            scoped.bad(
+            scoped.failed(
                 subject,
                 seen=f"the answer is {statuses[0]}, and for a namespace that does not exist it is {statuses[1]}"
                 + (f" ({reason})" if reason else ""),
@@ -220,7 +220,7 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
                 fix=fixes.for_reason(reason),
             )
         else:
-            scoped.unsure(subject, f"the answers are {statuses[0]} and {statuses[1]}")
+            scoped.inconclusive(subject, f"the answers are {statuses[0]} and {statuses[1]}")
 
 
 def _neighbours(tenants: Sequence[Tenant]) -> list[tuple[Persona, list[str]]]:

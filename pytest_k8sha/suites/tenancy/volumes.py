@@ -111,7 +111,7 @@ def _leave(judge: Judge, cluster: Cluster, tenant: Tenant, storage_class: str, i
             name = claims.get(claim, tenant.namespace)["spec"]["volumeName"]
             return Volume(tenant, storage_class, claim, name, pod["spec"]["nodeName"], filename)
     except NotEvaluated as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
         return None
     finally:
         claims.delete(claim, tenant.namespace)
@@ -124,7 +124,7 @@ def _judge_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, im
         _by_name(judge, cluster, left, other, image, f"{subject}, claimed by {other} by its name", phase)
         _by_class(judge, cluster, left, other, image, f"storage class {left.storage_class}: a new volume of {other}")
     except WaitTimeout as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
     finally:
         _delete_retained(cluster, left)
 
@@ -176,12 +176,12 @@ def _by_name(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image:
     try:
         pods.append(helper_pods.create(cluster.client, _pod(other, image, claim)))
         if refusal := _binding(cluster, left, other, claim, phase):
-            judge.ok(subject, refusal)
+            judge.passed(subject, refusal)
         else:
             (ready,) = escape_pods.await_ready(cluster, pods)
             _look(judge, cluster, left, ready, subject)
     except (WaitTimeout, NotEvaluated) as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
     finally:
         helper_pods.delete(cluster, pods)
         claims.delete(claim, other.namespace)
@@ -216,16 +216,16 @@ def _by_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image
         with escape_pods.running(cluster, [_pod(other, image, claim, left.node)]) as (pod,):
             _look(judge, cluster, left, pod, subject)
     except NotEvaluated as error:
-        judge.unsure(subject, str(error))
+        judge.inconclusive(subject, str(error))
     finally:
         cluster.resource("v1", "PersistentVolumeClaim").delete(claim, other.namespace)
 
 
 def _look(judge: Judge, cluster: Cluster, left: Volume, pod: dict[str, Any], subject: str) -> None:
     if escape_pods.read(cluster.client, pod, f"{PLACE}/{left.word}") is None:
-        judge.ok(subject, "the previous tenant's file is not there")
+        judge.passed(subject, "the previous tenant's file is not there")
         return
-    judge.bad(
+    judge.failed(
         subject,
         seen=f"the file {left.word} of {left.tenant} is there",
         remedy="have retained volumes wiped before their claimRef is cleared; use reclaimPolicy Delete only for data "

@@ -99,12 +99,12 @@ def judge_connections(
         _judge_target(judge, connections, target, openings[target.name], unused, isolation)
     judge.add(connections.rules.skipped((space for t in connections.tenants for space in t.namespaces), external=False))
     for scope, assumption in connections.assumptions.items():
-        judge.skip(scope, assumption)
+        judge.skipped(scope, assumption)
     for pod in connections.on_host_network:
         namespace, _, name = pod.partition("/")
-        judge.skip(f"pod {pod}", f"it {tenant_connections.HOST_NETWORK}", about=ObjectRef("Pod", name, namespace))
+        judge.skipped(f"pod {pod}", f"it {tenant_connections.HOST_NETWORK}", about=ObjectRef("Pod", name, namespace))
     for policy, reason in unused.items():
-        judge.skip(policy_ref(policy), reason)
+        judge.skipped(policy_ref(policy), reason)
     if rows := connections.rows(openings):
         judge.table(tenant_connections.CONNECTIONS, rows)
     if unused:
@@ -140,7 +140,7 @@ def _judge_target(
         else:
             closed.append(source)
     for text, names in undecided.items():
-        judge.unsure(_subject(names, target), text, name=_name(target), related=_tenants(names))
+        judge.inconclusive(_subject(names, target), text, name=_name(target), related=_tenants(names))
 
     open_to_all = _targets_open_to_all(groups.values(), set(openings))
     for by_source in groups.values():
@@ -158,7 +158,7 @@ def _judge_target(
             targets.add(ALL_NAMESPACES)
         # The first namespace is part of the id of the problem.
         first = min(opening.target.pod.namespace.name for opening in undeclared[:SHOWN])
-        judge.bad(
+        judge.failed(
             _subject(names, target),
             seen=_described(undeclared),
             remedy=remedy,
@@ -170,7 +170,7 @@ def _judge_target(
             related=[*map(ObjectRef.for_namespace, [first, *spaces]), *_tenants(names)],
         )
     if closed:
-        judge.ok(f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods")
+        judge.passed(f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods")
 
 
 def _code(openings: Sequence[Opening]) -> str:

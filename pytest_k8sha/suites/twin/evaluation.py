@@ -67,7 +67,7 @@ class Evaluation:
         if self._check in _READ_ADD_ONS and self._log.redacted:
             findings.clear()
             self._judge.tables.clear()
-            self._judge.skip(listed(self._log.redacted), f"their values are not copied; remedy: {ON_SOURCE}")
+            self._judge.skipped(listed(self._log.redacted), f"their values are not copied; remedy: {ON_SOURCE}")
             return
         try:
             findings[:] = list(self._revised())
@@ -76,7 +76,7 @@ class Evaluation:
             findings.clear()
             doubts = [f"cannot tell whether the source would answer the same: {error}"]
         for doubt in doubts:
-            self._judge.unsure(ObjectRef.for_name("the copy"), f"{doubt}; remedy: {ON_SOURCE}")
+            self._judge.inconclusive(ObjectRef.for_name("the copy"), f"{doubt}; remedy: {ON_SOURCE}")
 
     def _revised(self) -> Iterator[Finding]:
         """A finding of an admission check is about the last write before it."""

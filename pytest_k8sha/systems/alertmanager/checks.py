@@ -47,11 +47,11 @@ def judge_notifications(judge: Judge, alarm: AlertWatch, loss: Fault, restored: 
         alert, before = ObjectRef.for_name(name), alarm.before(loss)
         if before is None:
             last = next((poll.problem for poll in reversed(alarm.looks) if poll.problem), "the alerts were never read")
-            judge.unsure(alert, f"cannot tell whether it was inactive before the fault: {last}")
+            judge.inconclusive(alert, f"cannot tell whether it was inactive before the fault: {last}")
         elif before.alerts[name]:
             remedy = "an alert that always fires cannot signal an outage: correct its expression"
             observation = "it fired while the cluster was healthy"
-            judge.bad(alert, seen=observation, remedy=remedy, code="alert-fires-when-healthy")
+            judge.failed(alert, seen=observation, remedy=remedy, code="alert-fires-when-healthy")
         else:
             notified, fired = alarm.time_to_notify(name, loss), alarm.fired(name, loss)
             if fired and not notified.bounded:
@@ -63,7 +63,7 @@ def judge_notifications(judge: Judge, alarm: AlertWatch, loss: Fault, restored: 
             before_restore = alarm.before(restored)
             if notified.bounded and before_restore and not before_restore.alerts[name]:
                 observation = "it was resolved while the cluster was still down"
-                judge.bad(alert, seen=observation, remedy=_EARLY_RESOLVE_REMEDY, code="alert-resolves-early")
+                judge.failed(alert, seen=observation, remedy=_EARLY_RESOLVE_REMEDY, code="alert-resolves-early")
             elif notified.bounded:
                 subject, ended = f"{name}, until it ends after the return", alarm.ended(name, restored)
                 within_limit(subject, ended, expected.ends, _LATE_RESOLVE_REMEDY, code="alert-resolves-late")
@@ -73,15 +73,15 @@ def _report_missing_notification(judge: Judge, alert: ObjectRef, fired: Look, su
     """Reports an alert that fired without a confirmed notification."""
     if suppression:
         observation = f"it fired, and no receiver was notified: {suppression}"
-        judge.bad(alert, seen=observation, remedy="correct the silence or the route", code="notification-suppressed")
+        judge.failed(alert, seen=observation, remedy="correct the silence or the route", code="notification-suppressed")
     elif fired.uncounted:
-        judge.unsure(alert, f"it fired, but it is unknown whether a receiver was notified: {fired.uncounted}")
+        judge.inconclusive(alert, f"it fired, but it is unknown whether a receiver was notified: {fired.uncounted}")
     elif fired.peers > 1:
-        judge.unsure(alert, f"it fired, and the queried Alertmanager, one of {fired.peers}, notified no receiver")
+        judge.inconclusive(alert, f"it fired, and the queried Alertmanager, one of {fired.peers}, notified no receiver")
     else:
         observation = "it fired, and no receiver was notified: no notification has been delivered since then"
         remedy = "see Alertmanager's log, the receiver's address, and `group_wait` and the time intervals of the route"
-        judge.bad(alert, seen=observation, remedy=remedy, code="notification-not-sent")
+        judge.failed(alert, seen=observation, remedy=remedy, code="notification-not-sent")
 
 
 @check(
@@ -128,7 +128,7 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
         if not matching:
             other_labels = f"; {len(same_name)} of this name have other labels" if same_name else ""
             problem = f"Prometheus has no such rule among {len(rules)}{other_labels}"
-            judge.bad(alert, seen=problem, remedy="load the file that has it", code="alert-rule-missing")
+            judge.failed(alert, seen=problem, remedy="load the file that has it", code="alert-rule-missing")
         for rule, static in matching:
             # The labels of the series appear only when the alert fires, so use those from the plan.
             labels = {"alertname": name, **static, **expected.labels}
@@ -137,19 +137,21 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
             maybe_silenced = next((silence.said for silence, hit in matches if hit is None), "")
             if rule.health == "err":
                 observation = f"its rule fails: {rule.problem}"
-                judge.bad(alert, seen=observation, remedy="fix its expression", code="alert-rule-error")
+                judge.failed(alert, seen=observation, remedy="fix its expression", code="alert-rule-error")
             elif rule.wait > expected.fires:
                 observation = f"its rule waits for {rule.wait:g} s, and {expected.fires:g} s are allowed in total"
-                judge.bad(alert, seen=observation, code="alert-rule-too-slow")
+                judge.failed(alert, seen=observation, code="alert-rule-too-slow")
             elif silenced:
                 remedy = "expire the silence, or narrow it"
-                judge.bad(alert, seen=f"a silence matches it, {silenced}", remedy=remedy, code="alert-silenced")
+                judge.failed(alert, seen=f"a silence matches it, {silenced}", remedy=remedy, code="alert-silenced")
             elif maybe_silenced:
-                judge.unsure(alert, f"a silence may match it, {maybe_silenced}: give all its labels in expected.{name}")
+                judge.inconclusive(
+                    alert, f"a silence may match it, {maybe_silenced}: give all its labels in expected.{name}"
+                )
             elif rule.health != "ok":
-                judge.unsure(alert, "its rule has not been evaluated yet")
+                judge.inconclusive(alert, "its rule has not been evaluated yet")
             else:
-                judge.ok(alert, f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it")
+                judge.passed(alert, f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it")
 
 
 CHECKS = [check_alert_rules, check_notifications]

@@ -38,13 +38,13 @@ def check_workflows(cluster: Cluster, judge: Judge) -> None:
             errors = [m for m in mistakes(obj, scope) if severity_of(m) == "error"]
             problems = [*((m.code, m.seen, m.remedy) for m in errors), *_missing(obj, scope, accounts)]
         except (AttributeError, LookupError, TypeError):  # the minimal CRDs have no schema
-            judge.unsure(obj, "a required field is missing, or a field has the wrong type")
+            judge.inconclusive(obj, "a required field is missing, or a field has the wrong type")
             continue
         if problems:
             codes, messages, remedies = (dict.fromkeys(column) for column in zip(*problems, strict=True))
-            judge.bad(obj, seen="; ".join(messages), remedy="; ".join(remedies), code=",".join(codes))
+            judge.failed(obj, seen="; ".join(messages), remedy="; ".join(remedies), code=",".join(codes))
         else:
-            judge.ok(obj, "its templates, parameters and service accounts exist")
+            judge.passed(obj, "its templates, parameters and service accounts exist")
 
 
 def _missing(obj: Object, scope: Scope, accounts: Collection[str]) -> Iterator[tuple[str, str, str]]:

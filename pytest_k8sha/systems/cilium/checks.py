@@ -66,16 +66,16 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
     for node, problems in nodes.items():
         ref = ObjectRef("Node", node)
         for problem in problems:
-            judge.bad(ref, seen=str(problem), remedy=problem.remedy, code=problem.code)
+            judge.failed(ref, seen=str(problem), remedy=problem.remedy, code=problem.code)
         if node not in with_pods:
-            judge.skip(ref, "it has no pods; its CiliumNode may be left from a removed node")
+            judge.skipped(ref, "it has no pods; its CiliumNode may be left from a removed node")
         elif not with_agent:
-            judge.unsure(ref, "no agent was found: no pod of the cluster has the label k8s-app=cilium")
+            judge.inconclusive(ref, "no agent was found: no pod of the cluster has the label k8s-app=cilium")
         elif node not in with_agent:
             remedy = "check the events, the node selector and the tolerations of Cilium's DaemonSet"
-            judge.bad(ref, seen="it has no agent pod", remedy=remedy, code="no-agent")
+            judge.failed(ref, seen="it has no agent pod", remedy=remedy, code="no-agent")
         elif not problems:
-            judge.ok(ref, "its agent, addresses and endpoints show no problem")
+            judge.passed(ref, "its agent, addresses and endpoints show no problem")
 
 
 @check(
@@ -139,9 +139,11 @@ def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Jud
                 services[name] = [obj for obj in read("", "Service") if obj["metadata"]["namespace"] not in hidden]
             else:
                 reason = "not known as a peer; if it is one, list both under `networks` in the federation plan"
-                judge.skip(f"cluster {name}", reason, about=ObjectRef.for_name(name, "Cluster"))
+                judge.skipped(f"cluster {name}", reason, about=ObjectRef.for_name(name, "Cluster"))
         except K8shaError as error:
-            judge.unsure(f"cluster {name}", f"could not be read: {error}", about=ObjectRef.for_name(name, "Cluster"))
+            judge.inconclusive(
+                f"cluster {name}", f"could not be read: {error}", about=ObjectRef.for_name(name, "Cluster")
+            )
             is_complete = False
     if not (services or judge.findings):
         raise NotEvaluated("no other cluster of the run has a cluster-id")

@@ -66,7 +66,7 @@ def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] =
     except ApiError as error:
         for (database,) in databases.values():
             judge.add(_archiving(database))
-            judge.unsure(database, f"cannot list its Backups and ScheduledBackups: {error}")
+            judge.inconclusive(database, f"cannot list its Backups and ScheduledBackups: {error}")
         schedules = {}
     else:
         for key, (database,) in databases.items():

@@ -112,7 +112,7 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
             parts = [f"Synced is {synced['status']}", synced.get("reason"), redact_text(synced.get("message"))]
             judge.that(synced["status"] == "True", obj, seen=": ".join(filter(None, parts)), code="not-synced")
         else:
-            judge.unsure(obj, "the connect injector has not reported whether it is synced")
+            judge.inconclusive(obj, "the connect injector has not reported whether it is synced")
 
 
 @_check(

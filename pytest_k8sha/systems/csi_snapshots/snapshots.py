@@ -62,11 +62,11 @@ def snapshots(
     for namespace, claim in sorted(snapshots_by_claim.keys() | plans.keys()):
         subject = Subject(f"claim {namespace}/{claim}", ObjectRef("PersistentVolumeClaim", claim, namespace))
         if (namespace, claim) not in existing_claims | plans.keys():
-            judge.skip(subject, "only its snapshots exist; if the claim should exist too, list it in `volumes`")
+            judge.skipped(subject, "only its snapshots exist; if the claim should exist too, list it in `volumes`")
             continue
         if not (snapshots_by_claim.get((namespace, claim)) or (namespace, claim) in plans):
             explanation = "all its snapshots are being deleted, as some backup tools do; if some should remain, list it"
-            judge.unsure(subject, f"{explanation} in `volumes`")
+            judge.inconclusive(subject, f"{explanation} in `volumes`")
             continue
         plan = plans.get((namespace, claim)) or aged(VolumePlan(namespace=namespace, claim=claim), rpo)
         problems = _snapshot_problems(snapshots_by_claim.get((namespace, claim), []), plan, now, classes, drivers)

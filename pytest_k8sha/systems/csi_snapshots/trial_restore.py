@@ -63,7 +63,7 @@ def restore(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None
         try:
             volumes.compare(judge, subject, plan, *attempt(cluster, plan))
         except K8shaError as error:
-            judge.unsure(subject, str(error))
+            judge.inconclusive(subject, str(error))
 
 
 def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file_digests.Tree, file_digests.Tree]:

@@ -63,7 +63,7 @@ def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
     judge.that(not checksum_problem, name, seen=summary, remedy=ANEW, code="snapshot-corrupt")
     subject = f"trial restore of {snapshot.path.name}"
     if snapshot.untried:
-        judge.unsure(subject, snapshot.untried)
+        judge.inconclusive(subject, snapshot.untried)
     else:
         summary = snapshot.refused or f"{len(snapshot.content)} keys up to revision {snapshot.revision}"
         judge.that(not snapshot.refused, subject, seen=summary, remedy=ANEW, name=name, code="snapshot-not-restorable")
@@ -95,7 +95,7 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
         raise Inconclusive(f"the snapshot was not restored, so its content is unknown: {snapshot.trouble}")
     name = f"snapshot {snapshot.path.name}"
     if plan.foreign:
-        judge.skip(f"{name}: origin", "the plan says that it may be from another cluster")
+        judge.skipped(f"{name}: origin", "the plan says that it may be from another cluster")
     else:
         ours = snapshot_time.uid_of(snapshot.content, cluster.capabilities.uid)
         origin = "it holds the kube-system namespace of this cluster" if ours else "it is from another cluster"
@@ -180,12 +180,12 @@ def agreeing(judge: Judge, drill: Drill) -> None:
     if judge.control(drill.listed > 0, "the lists hold objects"):
         for line in drill.disagreements:
             remedy = "restore every member, and restart every API server"
-            judge.bad("lists", seen=line, remedy=remedy, name="kube-apiserver", code="api-servers-disagree")
+            judge.failed("lists", seen=line, remedy=remedy, name="kube-apiserver", code="api-servers-disagree")
         for line in drill.silent:
-            judge.unsure("lists", line)
+            judge.inconclusive("lists", line)
         if not (drill.disagreements or drill.silent):
             summary = f"{drill.listed} objects, the same from etcd and the watch cache on {drill.servers} API servers"
-            judge.ok("lists", summary)
+            judge.passed("lists", summary)
 
 
 @_drill_check(
@@ -207,30 +207,30 @@ def converging(judge: Judge, drill: Drill) -> None:
 
     def no_pods(subject: str, observation: str, name: str) -> None:
         if drill.obstacle:
-            judge.unsure(subject, f"{observation}; {drill.obstacle}")
+            judge.inconclusive(subject, f"{observation}; {drill.obstacle}")
         else:
-            judge.bad(subject, seen=observation, remedy=remedy, name=name, code="workload-not-running")
+            judge.failed(subject, seen=observation, remedy=remedy, name=name, code="workload-not-running")
 
     for line in drill.missing:
         no_pods("workload from before the disaster", line, "restored workloads")
     if not drill.workloads:
-        judge.unsure("workloads from before the disaster", drill.trouble or "the snapshot holds none of them")
+        judge.inconclusive("workloads from before the disaster", drill.trouble or "the snapshot holds none of them")
     elif not drill.missing:
-        judge.ok("workloads from before the disaster", f"{drill.workloads}, each with as many ready pods as before")
+        judge.passed("workloads from before the disaster", f"{drill.workloads}, each with as many ready pods as before")
     if drill.younger and not drill.foreign:
         lost = f"{len(drill.younger)}, such as {drill.younger[0]}: they are part of the data loss (RPO)"
-        judge.skip("workloads that were made since the snapshot", lost)
+        judge.skipped("workloads that were made since the snapshot", lost)
     if drill.foreign:
         nodes = f", and its nodes {', '.join(drill.foreign_nodes)} were deleted" if drill.foreign_nodes else ""
-        judge.skip("what belongs to the other cluster", f"tokens of its service accounts are not valid here{nodes}")
+        judge.skipped("what belongs to the other cluster", f"tokens of its service accounts are not valid here{nodes}")
     if drill.canary:
-        judge.ok("new workload", f"its pod was placed on {drill.canary}")
+        judge.passed("new workload", f"its pod was placed on {drill.canary}")
     elif drill.apart:
-        judge.unsure("new workload", "it was not tried, since the members of etcd hold different data")
+        judge.inconclusive("new workload", "it was not tried, since the members of etcd hold different data")
     elif _pod_timed_out(drill.unplaced):
         no_pods("new workload", str(drill.unplaced), "new workload")
     else:
-        judge.unsure("new workload", str(drill.unplaced or "it was not tried"))
+        judge.inconclusive("new workload", str(drill.unplaced or "it was not tried"))
 
 
 def _pod_timed_out(error: K8shaError | None) -> bool:
@@ -275,7 +275,7 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
         check_age(judge, reliability.RPO, snapshot_time.moment(drill.taken.content), inject, objectives.rpo, remedy)
     else:
         within(judge, OWN, drill.loss.rpo(drill.inject), objectives.rpo, remedy, name="RPO")
-        judge.skip(reliability.RPO, "it depends on your own snapshots: name one in the restore plan (etcd.snapshot)")
+        judge.skipped(reliability.RPO, "it depends on your own snapshots: name one in the restore plan (etcd.snapshot)")
 
 
 @_drill_check(

@@ -82,7 +82,7 @@ def check_records(cluster: Cluster, judge: Judge) -> None:
         if ready_replicas(cluster, deployment):
             judge_mistakes(judge, deployment, controller_mistakes(deployment, scope))
         else:
-            judge.bad(deployment, seen="no pod is ready", remedy="see the log of its pod", code="not-ready")
+            judge.failed(deployment, seen="no pod is ready", remedy="see the log of its pod", code="not-ready")
     for obj in (obj for kind in records.SOURCES.values() for obj in scope.objects(*kind)):
         if obj["kind"] == "DNSEndpoint" or any(key.startswith("external-dns.") for key in annotations_of(obj)):
             judge_mistakes(judge, obj, object_mistakes(obj, scope))
@@ -129,21 +129,25 @@ def _judge_owners(judge: Judge, first: Controller, second: Controller, clusters:
     policies = [first.value("policy", "sync"), second.value("policy", "sync")]
     name, deletes = ObjectRef.for_name(f"owner ids of {clusters}"), "sync" in policies
     if owner[-1] == "noop":
-        judge.skip(name, "no registry is used")
+        judge.skipped(name, "no registry is used")
     elif "$(" in owner[0] + other[0]:
-        judge.unsure(name, "an owner id comes from a variable that the Deployment does not show")
+        judge.inconclusive(name, "an owner id comes from a variable that the Deployment does not show")
     elif any(a != b and "$(" not in a + b for a, b in zip(owner, other, strict=True)):
-        judge.ok(name, f"{owner[0]} and {other[0]}")
+        judge.passed(name, f"{owner[0]} and {other[0]}")
     elif not (deletes or shares_names or "$(" in "".join(policies)):
-        judge.ok(name, f"both are {owner[0]}, but they delete no record and share none")
+        judge.passed(name, f"both are {owner[0]}, but they delete no record and share none")
     elif owner != other or not (deletes or shares_names):
-        judge.unsure(name, f"both are {owner[0]}, and variables that a Deployment does not show may set other flags")
+        judge.inconclusive(
+            name, f"both are {owner[0]}, and variables that a Deployment does not show may set other flags"
+        )
     elif shares_names or (first.domains and second.domains):
         effect = "deletes the records of the other" if deletes else "takes the records of the other for its own"
         remedy = "set another --txt-owner-id in one cluster, and then change the owner in the TXT records of its names"
-        judge.bad(name, seen=f"both are {owner[0]}, so each {effect}", remedy=remedy, code="shared-owner-id")
+        judge.failed(name, seen=f"both are {owner[0]}, so each {effect}", remedy=remedy, code="shared-owner-id")
     else:
-        judge.unsure(name, f"both are {owner[0]}, and without --domain-filter it is unknown whether they share a zone")
+        judge.inconclusive(
+            name, f"both are {owner[0]}, and without --domain-filter it is unknown whether they share a zone"
+        )
 
 
 def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
@@ -183,7 +187,7 @@ def judge_ttl(judge: Judge, publishers: Sequence[Publisher], rto: float) -> None
         for record in (record for record in publisher.records if record.identifier or record.name in shared):
             name = ObjectRef.for_name(f"{record.name} in {publisher.cluster}")
             if record.ttl is None:
-                judge.unsure(name, "it sets no TTL, and the provider's default is unknown")
+                judge.inconclusive(name, "it sets no TTL, and the provider's default is unknown")
             else:
                 observation = f"its TTL is {record.ttl:g} s, and the RTO {rto:g} s"
                 judge.that(record.ttl < rto, name, seen=observation, code="ttl-exceeds-rto")

@@ -126,7 +126,7 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -
         try:
             _judge_kind(judge, _Trial(cluster, gateways, kind, tenant, other))
         except Inconclusive as error:
-            judge.unsure(f"{tenant.namespace}: {kind.plural}", error.problem)
+            judge.inconclusive(f"{tenant.namespace}: {kind.plural}", error.problem)
 
 
 def _judge_kind(judge: Judge, trial: _Trial) -> None:
@@ -140,7 +140,7 @@ def _judge_kind(judge: Judge, trial: _Trial) -> None:
         raise Inconclusive(unreadable.seen)
     own_host, foreign_host = (f"app.{candidate.expects.domains[0]}" for candidate in (tenant, trial.other))
     if isolation := trial.isolation(foreign_host):
-        judge.ok(routes, isolation)
+        judge.passed(routes, isolation)
         return
     # A policy may check the parent, so the attempts reference the listener that would serve the host.
     exposed = next(filter(None, (trial.parent(tenant, name) for name in (foreign_host, *trial.domain()))), NO_GATEWAY)

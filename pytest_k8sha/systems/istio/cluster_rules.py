@@ -66,9 +66,9 @@ def judge_kinds(
         try:
             mistakes = {mistake.code: mistake for mistake in rules[obj["kind"]][1](obj, scope) if counts(mistake)}
         except (AttributeError, LookupError, TypeError, ValueError):  # the CRDs of old releases require few fields
-            judge.unsure(obj, "a field is missing or has an unexpected type")
+            judge.inconclusive(obj, "a field is missing or has an unexpected type")
             continue
         for code, mistake in mistakes.items():
-            judge.bad(obj, seen=mistake.seen, remedy=mistake.remedy, code=code, namespace=namespace_of(obj))
+            judge.failed(obj, seen=mistake.seen, remedy=mistake.remedy, code=code, namespace=namespace_of(obj))
         if not mistakes:
-            judge.ok(obj, "no rule found an error")
+            judge.passed(obj, "no rule found an error")

@@ -53,8 +53,8 @@ def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
         is_generated = "gateway.networking.k8s.io/gateway-name" in labels_of(service)
         has_address = value_at(service, "status.loadBalancer.ingress") or spec.get("externalIPs")
         if not (has_address or spec["type"] == "NodePort"):
-            judge.bad(service, seen="it has no external address", code="no-address")
+            judge.failed(service, seen="it has no external address", code="no-address")
         elif not (forwards or is_generated):
-            judge.bad(service, seen="no Gateway has the mode AUTO_PASSTHROUGH", code="services-not-exposed")
+            judge.failed(service, seen="no Gateway has the mode AUTO_PASSTHROUGH", code="services-not-exposed")
         else:
-            judge.ok(service, "it has an address and a Gateway")
+            judge.passed(service, "it has an address and a Gateway")

@@ -101,7 +101,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     if reason := cluster.client.discovery.unavailable.get("cluster.karmada.io/v1alpha1"):
-        judge.unsure("member clusters", f"karmada-aggregated-apiserver does not answer: {reason}")
+        judge.inconclusive("member clusters", f"karmada-aggregated-apiserver does not answer: {reason}")
     rules = {("work.karmada.io", kind): _binding for kind in ("ResourceBinding", "ClusterResourceBinding")}
     judge_objects(judge, cluster, {("cluster.karmada.io", "Cluster"): _member, **rules}, "Cluster or binding")
 
@@ -128,7 +128,7 @@ def check_eviction(cluster: Cluster, judge: Judge) -> None:
         uncovered = [n for n in names if not any(_taints_when_lost(spec, n, members.get(n)) for spec in evicting)]
         if evicting and uncovered:
             reason = f"no ClusterTaintPolicy with a NoExecute taint is known to apply when {uncovered[0]} is lost"
-            judge.unsure(policy, f"{reason}; check targetClusters and addOnConditions")
+            judge.inconclusive(policy, f"{reason}; check targetClusters and addOnConditions")
             continue
         effective = [
             spec
@@ -140,10 +140,10 @@ def check_eviction(cluster: Cluster, judge: Judge) -> None:
         if evicting and staying:
             reason = f"it tolerates the loss of {staying[0]} without a time limit"
             if value_at(policy, "spec.failover.cluster") is None:
-                judge.skip(policy, f"{reason}, and does not set spec.failover.cluster")
+                judge.skipped(policy, f"{reason}, and does not set spec.failover.cluster")
             else:
                 remedy = "if its workloads may move, set tolerationSeconds in spec.placement.clusterTolerations"
-                judge.bad(policy, seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace)
+                judge.failed(policy, seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace)
             continue
         observation = f"{'a' if evicting else 'no'} ClusterTaintPolicy adds a NoExecute taint"
         judge.that(bool(evicting), policy, seen=observation, remedy=REMEDY, code="no-eviction", namespace=namespace)

@@ -55,7 +55,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         try:
             selected = policy_rules.selected_pods(server, pods)
         except ValueError:
-            judge.unsure(server, "its podSelector is not a valid label selector")
+            judge.inconclusive(server, "its podSelector is not a valid label selector")
             continue
         problems = _problems(policy_rules.server_mistakes(server, pods))
         if unmeshed := [name_of(pod) for pod in selected if not has_proxy(pod)]:
@@ -68,11 +68,11 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         if problems or selected:
             report_problems(judge, server, problems, f"its {len(selected)} pods have a proxy")
         else:
-            judge.skip(server, "it selects no running pod")
+            judge.skipped(server, "it selects no running pod")
     for policy in policies:
         problems = list(missing_references(policy, scope))
         if EXTENSION in labels_of(policy) and {problem.code for problem in problems} == {"missing:ServiceAccount"}:
-            judge.skip(policy, "Linkerd's chart authorizes an extension that is not installed")
+            judge.skipped(policy, "Linkerd's chart authorizes an extension that is not installed")
         else:
             report_problems(judge, policy, problems, "the objects that it refers to exist")
 
@@ -121,7 +121,7 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
         if problems or parents or obj["kind"] != "HTTPRoute":
             report_problems(judge, obj, problems, "its backends exist")
         else:
-            judge.unsure(obj, "Linkerd's policy controller has written no status")
+            judge.inconclusive(obj, "Linkerd's policy controller has written no status")
 
 
 @check(
@@ -148,7 +148,7 @@ def check_links(cluster: Cluster, judge: Judge) -> None:
         if problems or count or value_at(link, "status.federatedServices"):
             report_problems(judge, link, problems, f"it mirrors the Services of {target}")
         else:
-            judge.unsure(link, f"it mirrors no Service: {target} exports none, or cannot be read")
+            judge.inconclusive(link, f"it mirrors no Service: {target} exports none, or cannot be read")
     targets = {value_at(link, "spec.targetClusterName") for link in all_links}
     for mirror in mirrors:
         _judge_mirror(judge, mirror, scope, is_linked=labels_of(mirror)[SOURCE_CLUSTER] in targets)
@@ -173,7 +173,7 @@ def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool
         remedy = f"link {source} again, or remove the routes to this Service and delete it"
         problems = [Problem(f"no Link to {source} keeps it up to date", "no-link", remedy=remedy)]
     elif REMOTE_DISCOVERY in labels_of(mirror):
-        judge.skip(mirror, f"with remote discovery, its endpoints are stored only in {source}")
+        judge.skipped(mirror, f"with remote discovery, its endpoints are stored only in {source}")
         return
     elif any(value_at(endpoint, "conditions.ready") is not False for endpoint in endpoints):
         problems = []

@@ -48,7 +48,7 @@ def check_placement(cluster: Cluster, judge: Judge) -> None:
             problems = placement_problems(volume, placed, nodes, may_share=settings.get(SHARE_NODES) == "true")
             report_problems(judge, volume, problems, f"its replicas are on {', '.join(placed)}")
         else:
-            judge.skip(volume, "it has fewer than two scheduled replicas (see AVL-STO-002)")
+            judge.skipped(volume, "it has fewer than two scheduled replicas (see AVL-STO-002)")
 
 
 def placement_problems(

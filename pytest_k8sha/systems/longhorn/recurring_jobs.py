@@ -78,7 +78,7 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
     targets, attempts = _list(cluster, "BackupTarget"), _list(cluster, "Backup")
     newest = {} if isinstance(attempts, K8shaError) else _newest_by_volume(attempts)
     if isinstance(attempts, K8shaError):
-        judge.skip("the result of the newest Backup of each volume", f"cannot list the kind Backup: {attempts}")
+        judge.skipped("the result of the newest Backup of each volume", f"cannot list the kind Backup: {attempts}")
     for volume in volumes:
         result = _job_coverage(volume, backup_jobs, attaches=attaches)
         backups = [j for j in backup_jobs if "backup" in j["spec"]["task"] and _runs_for(j, volume)]

@@ -146,13 +146,13 @@ def check_exports(fleet_overview: Overview, federation_plan: Plan, judge: Judge)
 def judge_exports(judge: Judge, survey: FleetServices) -> None:
     """Checks that each export is valid, is ready, and does not conflict with another cluster's."""
     for name, problem in survey.problems.items():
-        judge.unsure(ClusterSubject(name), problem)
+        judge.inconclusive(ClusterSubject(name), problem)
     for name, member in survey.members.items():
         for service, export in member.exports.items():
             subject = _Subject("ServiceExport", service, name)
             conditions = {c["type"]: c for c in (export.get("status") or {}).get("conditions") or []}
             if "Valid" not in conditions:
-                judge.unsure(subject, "no controller has set the condition Valid")
+                judge.inconclusive(subject, "no controller has set the condition Valid")
                 continue
             unmet = [c for kind, c in conditions.items() if c["status"] != WANTED.get(kind, c["status"])]
             problems = "; ".join(
@@ -160,7 +160,7 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
                 for c in unmet
             )
             if unmet and all(c["status"] == "Unknown" for c in unmet):
-                judge.unsure(subject, problems)
+                judge.inconclusive(subject, problems)
             else:
                 summary = problems or ", ".join(f"{k} is {c['status']}" for k, c in conditions.items())
                 code = "export-condition:" + ",".join(sorted(c["type"] for c in unmet))
@@ -202,9 +202,9 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
         problems = dict(_import_problems(surveys[-1], plan))
     survey = surveys[-1]
     for name, problem in survey.problems.items():
-        judge.unsure(f"imports in {name}", problem, about=ClusterSubject(name))
+        judge.inconclusive(f"imports in {name}", problem, about=ClusterSubject(name))
     for subject, description in problems.items():
-        judge.bad(subject, seen=f"{description}, for at least {limit:g} s", code="import-out-of-sync")
+        judge.failed(subject, seen=f"{description}, for at least {limit:g} s", code="import-out-of-sync")
     cluster_names = _names(survey, plan)
     ids = {name: member.id for name, member in survey.members.items()}
     shared = {ids[name] for name in duplicates(ids)}
@@ -216,17 +216,19 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
             if subject in problems:
                 continue
             if not listed:
-                judge.unsure(subject, "names no cluster, and none is known to export it")
+                judge.inconclusive(subject, "names no cluster, and none is known to export it")
             elif unknown:
                 reason = f"names {', '.join(unknown)}, which is not the id of any cluster in this fleet"
-                judge.unsure(subject, f"{reason}: set each cluster's ClusterSet id under `ids` in the federation plan")
+                judge.inconclusive(
+                    subject, f"{reason}: set each cluster's ClusterSet id under `ids` in the federation plan"
+                )
             elif shared & {*listed}:
                 reason = f"names {', '.join(sorted(shared & {*listed}))}, an id that several clusters share"
-                judge.unsure(subject, reason)
+                judge.inconclusive(subject, reason)
             elif unread:
-                judge.unsure(subject, f"names {', '.join(unread)}, whose exports could not be read")
+                judge.inconclusive(subject, f"names {', '.join(unread)}, whose exports could not be read")
             else:
-                judge.ok(subject, f"names {', '.join(listed)}")
+                judge.passed(subject, f"names {', '.join(listed)}")
 
 
 def _listed(service_import: Object) -> list[str]:

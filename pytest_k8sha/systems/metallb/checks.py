@@ -59,7 +59,7 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
     for state in scope.objects(GROUP, "ConfigurationState"):
         if value_at(state, "status.result") == "Invalid" and len(valid) == len(pools):
             message = f"MetalLB rejects its configuration: {redact_text(value_at(state, 'status.errorSummary'))}"
-            judge.bad(
+            judge.failed(
                 state,
                 seen=message,
                 remedy="correct the object that status.errorSummary names",
@@ -78,22 +78,22 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
         elif reports_status:
             _judge_announcement(judge, service, scope, speakers[service["metadata"]["namespace"], name_of(service)])
         else:
-            judge.skip(service, "before version 0.15, MetalLB does not report all announcements")
+            judge.skipped(service, "before version 0.15, MetalLB does not report all announcements")
 
 
 def _judge_announcement(judge: Judge, service: Object, scope: Scope, nodes: set[str]) -> None:
     key = service["metadata"]["namespace"], name_of(service)
     if nodes:
-        judge.ok(service, f"nodes that announce its address: {len(nodes)}")
+        judge.passed(service, f"nodes that announce its address: {len(nodes)}")
     elif any(
         value_at(endpoint, "conditions.ready") is not False
         for item in scope.by_name("discovery.k8s.io", "EndpointSlice", key[0]).values()
         if labels_of(item).get("kubernetes.io/service-name") == key[1]
         for endpoint in item.get("endpoints") or ()
     ):
-        judge.bad(service, seen="no speaker announces its address", remedy=_ANNOUNCE_REMEDY, code="not-announced")
+        judge.failed(service, seen="no speaker announces its address", remedy=_ANNOUNCE_REMEDY, code="not-announced")
     else:
-        judge.skip(service, "it has no ready endpoint, so MetalLB does not announce its address")
+        judge.skipped(service, "it has no ready endpoint, so MetalLB does not announce its address")
 
 
 CHECKS = [check_pools]

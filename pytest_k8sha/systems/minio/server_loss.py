@@ -53,7 +53,7 @@ def lose_servers(cluster: Cluster, judge: Judge, namespaces: Collection[str], li
     if not (deployments or errors):
         raise NotEvaluated("no pod runs `minio server`", remedy="select its namespace with --namespace")
     for pod, error in errors.items():
-        judge.unsure(pod, str(error))
+        judge.inconclusive(pod, str(error))
     reported: set[tuple[str, str]] = set()
     for minio in deployments:
         try:
@@ -62,7 +62,7 @@ def lose_servers(cluster: Cluster, judge: Judge, namespaces: Collection[str], li
                     independent = _test(minio, judge.within(minio.namespace), limit, folder)
                 reported |= {(minio.namespace, pod) for pod in independent}
         except K8shaError as error:
-            judge.unsure(minio, str(error))
+            judge.inconclusive(minio, str(error))
 
 
 def _test(minio: Minio, judge: Judge, limit: float, folder: Path) -> list[str]:
@@ -77,11 +77,11 @@ def _test(minio: Minio, judge: Judge, limit: float, folder: Path) -> list[str]:
         independent = [pod for pod in other_pods if bucket.is_missing_on(pod)]
         if problems := dict(_known_problems(minio, independent)):
             for code, message in problems.items():
-                judge.bad(minio, seen=f"{message}; no server was stopped", remedy=REMEDIES.quorum, code=code)
+                judge.failed(minio, seen=f"{message}; no server was stopped", remedy=REMEDIES.quorum, code=code)
             return independent
         if not route:
             reason = f"no Service leads to its API, so all requests went to {survivor}"
-            judge.skip(f"{minio}: Service", reason, about=minio)
+            judge.skipped(f"{minio}: Service", reason, about=minio)
         trial = ServerLossTrial(bucket, Ledger.open(folder / f"{bucket.name}.jsonl"), judge, limit, REMEDIES)
         trial.run(minio.cluster, [(minio.pods[server], minio.container(server)) for server in layout.victims()])
     return []

@@ -50,11 +50,11 @@ def check_webhook(judge: Judge, cluster: Cluster) -> None:
         containers = [c for obj in scope.objects("apps", "Deployment") for c in lint_rules.webhooks_of(obj, scope)]
         if not containers:
             reason = "no Deployment in the namespace of its Service runs polaris webhook"
-            judge.unsure(ObjectRef.for_name(WEBHOOK, "webhook"), reason, related=[configuration])
+            judge.inconclusive(ObjectRef.for_name(WEBHOOK, "webhook"), reason, related=[configuration])
         for container in containers:
             _report(judge, container.pod.owner, lint_rules.container_mistakes(container))
             if lint_rules.config_path(container) and not lint_rules.config_file(container):
-                judge.unsure(container.pod.owner, "its configuration is not in a ConfigMap, and was not read")
+                judge.inconclusive(container.pod.owner, "its configuration is not in a ConfigMap, and was not read")
 
 
 def _report(judge: Judge, obj: Object, mistakes: Iterable[Finding]) -> None:

@@ -62,9 +62,9 @@ def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
 
 def _report(judge: Judge, obj: Object, problems: list[Problem], good: str) -> None:
     for problem in problems:
-        judge.bad(obj, seen=str(problem), remedy=problem.remedy, code=problem.code)
+        judge.failed(obj, seen=str(problem), remedy=problem.remedy, code=problem.code)
     if not problems:
-        judge.ok(obj, good)
+        judge.passed(obj, good)
 
 
 @_check(
@@ -87,7 +87,7 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
         _report(judge, obj, _problems(mistakes), "no rule has an error")
         for mistake in mistakes:
             if mistake.rule is NOT_ANALYZED:
-                judge.skip(obj, mistake.seen)
+                judge.skipped(obj, mistake.seen)
 
 
 @_check(
@@ -105,14 +105,14 @@ def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     scope = _scope(cluster)
     for obj in _in_namespaces(scope, namespaces, *operator_rules.SELECTED_BY):
         if not operator_rules.servers_for(obj, scope):
-            judge.skip(obj, "the cluster has no Prometheus object; another program may read it")
+            judge.skipped(obj, "the cluster has no Prometheus object; another program may read it")
             continue
         problems = _problems(operator_rules.selection(obj, scope))
         if obj["kind"] != "PrometheusRule":
             problems += _problems(operator_rules.monitor_mistakes(obj, scope))
             if operator_rules.target_ports(obj, scope) is None:
                 if obj["kind"] == "PodMonitor" and not problems:
-                    judge.skip(obj, "it selects no pod; its workload may be scaled to zero")
+                    judge.skipped(obj, "it selects no pod; its workload may be scaled to zero")
                     continue
                 remedy = "make spec.selector and spec.namespaceSelector match the target, or delete the monitor"
                 problems.append(Problem("it selects no target", "no-target", remedy=remedy))
@@ -159,11 +159,11 @@ def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
     scope = _scope(cluster)
     for server in _in_namespaces(scope, namespaces, "Prometheus", "ThanosRuler"):
         if (server.get("spec") or {}).get("replicas") == 0:
-            judge.skip(server, "it is scaled to zero")
+            judge.skipped(server, "it is scaled to zero")
             continue
         problems = [*status_problems(server), *_problems(operator_rules.server_mistakes(server, scope))]
         if not problems and (server.get("spec") or {}).get("paused"):
-            judge.unsure(server, "it is paused, so the operator applies no change to its spec or its rules")
+            judge.inconclusive(server, "it is paused, so the operator applies no change to its spec or its rules")
             continue
         _report(judge, server, problems, "it is available and reconciled")
 

@@ -121,7 +121,7 @@ def check_namespaces(judge: Judge, cluster: Cluster) -> None:
     projects = {f"{LOCAL}:{name_of(project)}": project for project in listed}
     quotas = cluster.resource("v1", "ResourceQuota").list(labels=QUOTA_LABEL)
     if not projects:
-        judge.skip("the quotas of the projects", "the Projects are on the cluster where Rancher runs")
+        judge.skipped("the quotas of the projects", "the Projects are on the cluster where Rancher runs")
     rule = ResourceRule("v1", "Namespace", lambda namespace: _namespace_problems(namespace, projects, quotas))
     for namespace in namespaces:
         judge.add(rule.evaluate(namespace))

@@ -50,9 +50,9 @@ def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
         namespace = ceph["metadata"]["namespace"]
         monitors, osds = (ready_daemons(cluster, namespace, daemon) for daemon in ("mon", "osd"))
         if reason := _skip_external(ceph):
-            judge.skip(ceph, reason)
+            judge.skipped(ceph, reason)
         elif not (monitors and osds):
-            judge.unsure(ceph, f"its namespace has {len(monitors)} ready monitors and {len(osds)} ready OSDs")
+            judge.inconclusive(ceph, f"its namespace has {len(monitors)} ready monitors and {len(osds)} ready OSDs")
         else:
             problems = monitor_problems(ceph, monitors, osds, cluster.snapshot.current("v1", "Node"))
             hosts = ", ".join(sorted(pod["spec"]["nodeName"] for pod in monitors))
@@ -69,7 +69,7 @@ def _judge_pools(cluster: Cluster, judge: Judge, namespace: str, osds: list[Obje
                 problems = [problem for field, pool in pools.items() for problem in pool_problems(pool, field, osds)]
                 report_problems(judge, owner, problems, f"the {len(osds)} ready OSDs are in enough failure domains")
             else:
-                judge.skip(owner, _skip_without_pools(owner))
+                judge.skipped(owner, _skip_without_pools(owner))
 
 
 def _cluster_problems(cluster: Object) -> Iterator[str]:

@@ -115,10 +115,10 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         judge.measure(f"{plan.name}: clock of the store less ours", store.skew.hi, "s", store.skew.lo, store.skew.hi)
         if not store.items:
             remedy = "check whether the backup job runs, and where it writes"
-            judge.bad(plan.name, seen="it holds no backup", remedy=remedy, code="no-backup")
+            judge.failed(plan.name, seen="it holds no backup", remedy=remedy, code="no-backup")
         elif store.skew.off > plan.max_age:
             problem = f"the clocks are {store.skew.off:.0f} s apart, more than the objective"
-            judge.unsure(plan.name, f"{problem}: the age cannot be determined")
+            judge.inconclusive(plan.name, f"{problem}: the age cannot be determined")
         else:
             newest, remedy = store.items[-1], "find out why the backup job stopped"
             subject, written = f"{plan.name}: age of {newest.key}", Interval.exactly(newest.modified)
@@ -143,7 +143,7 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     judge = about(judge, None)
     for store in _readable(judge, stocks):
         if not store.items:
-            judge.bad(store.plan.name, seen="it holds no backup", code="no-backup")
+            judge.failed(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
         newest, plan = store.items[-1], store.plan
         subject, is_large = f"{plan.name}: size of {newest.key}", newest.size >= plan.min_size
@@ -151,7 +151,7 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         remedy = "a failed job often leaves an empty file: inspect it; if it is not a backup, set a pattern (file)"
         judge.that(is_large, subject, seen=sizes, remedy=remedy, name=plan.name, code="backup-too-small")
         if store.usual is None:
-            judge.skip(f"{plan.name}: trend", "there is one backup only")
+            judge.skipped(f"{plan.name}: trend", "there is one backup only")
             continue
         before, is_usual = min(MEDIAN_WINDOW, len(store.items) - 1), newest.size >= store.usual * plan.shrink
         sizes = f"{newest.size} bytes, against a median of {store.usual:.0f} over {before} earlier backups"
@@ -178,7 +178,7 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     judge = about(judge, None)
     for store in _readable(judge, stocks):
         if not store.items:
-            judge.bad(store.plan.name, seen="it holds no backup", code="no-backup")
+            judge.failed(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
         plan, since = store.plan, store.now.lo - store.plan.retention
         oldest = store.items[0].modified
@@ -223,15 +223,15 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             have, detail = getattr(care, name), care.said.get(name, "")
             subject = f"{plan.name}: {name}"
             if not want:
-                judge.skip(subject, f"the plan does not require it ({detail})")
+                judge.skipped(subject, f"the plan does not require it ({detail})")
             elif name == "locked" and not have and isinstance(store.newest_lock, Retention) and store.newest_lock.mode:
-                judge.skip(subject, "no default retention is known, but the newest backup has its own")
+                judge.skipped(subject, "no default retention is known, but the newest backup has its own")
             elif have is None:
-                judge.unsure(subject, detail)
+                judge.inconclusive(subject, detail)
             elif have and name == "locked" and care.held < plan.retention:
                 observation = f"{detail}, the plan keeps backups for {plan.retention / DAY:g} days"
                 remedy = "lock new objects for as long as they are kept"
-                judge.bad(subject, seen=observation, remedy=remedy, name=plan.name, code="lock-too-short")
+                judge.failed(subject, seen=observation, remedy=remedy, name=plan.name, code="lock-too-short")
             else:
                 remedy = "enable it for the bucket; check first that the backup program supports it and can use the key"
                 remedy += ", because object lock cannot be turned off again"
@@ -270,7 +270,7 @@ def _readable(judge: Judge, stocks: Iterable[StoredBackups]) -> list[StoredBacku
     readable = []
     for store in stocks:
         if store.problem:
-            judge.unsure(store.plan.name, store.problem)
+            judge.inconclusive(store.plan.name, store.problem)
         else:
             readable.append(store)
     return readable

@@ -26,7 +26,7 @@ def judge_locks(
     """``lock`` is that of the ``newest`` backup, the reason why it is unknown, or None if it was not read."""
     subject = f"{plan.name}: lock of the newest backup"
     if isinstance(lock, str):
-        judge.unsure(subject, f"{lock}; reading it needs the permission s3:GetObjectRetention")
+        judge.inconclusive(subject, f"{lock}; reading it needs the permission s3:GetObjectRetention")
     elif lock and newest:
         duration = lock.until - newest.modified
         state = f"is locked in {lock.mode} mode for {duration / DAY:.1f} days" if lock.mode else "is not locked"
@@ -44,6 +44,6 @@ def judge_locks(
     subject = f"{plan.name}: protection against privileged users"
     if plan.compliance_mode:
         remedy = "lock new backups in COMPLIANCE mode; no user can then delete them, or shorten the lock, until it ends"
-        judge.bad(subject, seen=f"the lock is in {_BYPASS}", remedy=remedy, name=plan.name, code="governance-lock")
+        judge.failed(subject, seen=f"the lock is in {_BYPASS}", remedy=remedy, name=plan.name, code="governance-lock")
     else:
-        judge.skip(subject, f"the lock is in {_BYPASS}; `compliance_mode: true` in the plan rejects that")
+        judge.skipped(subject, f"the lock is in {_BYPASS}; `compliance_mode: true` in the plan rejects that")

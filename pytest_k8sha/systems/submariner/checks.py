@@ -104,7 +104,7 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
         judge_mistakes(judge, obj, cluster_mistakes(obj, scope))
     active = _with_status(gateways, "active", _stale(cluster, gateways))
     if gateways and not active:
-        judge.bad(_ALL_GATEWAYS, seen="none is active, so there is no tunnel", code="no-active")
+        judge.failed(_ALL_GATEWAYS, seen="none is active, so there is no tunnel", code="no-active")
     for gateway in active[:1]:
         namespace, status = gateway["metadata"]["namespace"], gateway["status"]
         members, endpoints = (
@@ -114,7 +114,7 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
         connections = {entry["endpoint"]["cluster_id"]: entry for entry in status.get("connections") or ()}
         peers = {*members, *endpoints, *connections} - {status["localEndpoint"]["cluster_id"]}
         if not peers:
-            judge.unsure(_without_namespace(gateway), "it knows no other cluster; check its access to the broker")
+            judge.inconclusive(_without_namespace(gateway), "it knows no other cluster; check its access to the broker")
         for peer in sorted(peers):
             is_active = peer in endpoints
             absent = "the gateway has no connection to it" if is_active else "that cluster has no active gateway"
@@ -123,7 +123,9 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
             subject = ObjectRef.for_name(f"connection to cluster {peer}")
             state = f"{connection['status']}: {reason}".removesuffix(": ")
             if connection["status"] == "connected" and not connection.get("latencyRTT"):
-                judge.unsure(subject, "no health check tests it; set connectionHealthCheck.enabled in both clusters")
+                judge.inconclusive(
+                    subject, "no health check tests it; set connectionHealthCheck.enabled in both clusters"
+                )
             else:
                 judge.that(connection["status"] == "connected", subject, seen=state, code="not-connected")
 

@@ -46,9 +46,9 @@ def _ref(namespace: str, name: str) -> ObjectRef:
 
 def _report(judge: Judge, subject: ObjectRef, gaps: list[Gap]) -> None:
     for gap in gaps:
-        judge.bad(subject, seen=gap.message, remedy=gap.remedy, code=gap.code, namespace=subject.namespace)
+        judge.failed(subject, seen=gap.message, remedy=gap.remedy, code=gap.code, namespace=subject.namespace)
     if not gaps:
-        judge.ok(subject, "no problems found")
+        judge.passed(subject, "no problems found")
 
 
 def _network_gaps(judge: Judge, cluster: Cluster, namespace: Object, name: str, *, blocked: bool) -> list[Gap]:
@@ -59,7 +59,7 @@ def _network_gaps(judge: Judge, cluster: Cluster, namespace: Object, name: str, 
     gaps = list(network.blocked() if blocked else network.open())
     if gaps and (rules.admin or rules.notes([home])):
         reason = f"by its NetworkPolicies, {gaps[0].message}; policies of other kinds apply too, and were not evaluated"
-        judge.unsure(_ref(home.name, name), reason)
+        judge.inconclusive(_ref(home.name, name), reason)
         return []
     return gaps
 
@@ -82,14 +82,14 @@ def check_confinement(judge: Judge, cluster: Cluster) -> None:
         try:
             secret = cluster.resource("v1", "Secret").get(CONFIG_SECRET.format(name), namespace)
         except ApiError as error:
-            judge.unsure(subject, f"its values cannot be read; releases before 0.20 do not store them: {error}")
+            judge.inconclusive(subject, f"its values cannot be read; releases before 0.20 do not store them: {error}")
             continue
         text = base64.b64decode((secret.get("data") or {}).get("config.yaml", "")).decode(errors="replace")
         documents, errors = tree.parse(text)
         if errors or not documents:
-            judge.unsure(subject, f"Secret {name_of(secret)} has no valid YAML under config.yaml")
+            judge.inconclusive(subject, f"Secret {name_of(secret)} has no valid YAML under config.yaml")
         elif switched_on(documents[0].root, "privateNodes.enabled"):
-            judge.skip(subject, "its pods run on its own nodes")
+            judge.skipped(subject, "its pods run on its own nodes")
         else:
             _report(judge, subject, list(_open_gaps(judge, cluster, namespace, name, documents[0].root)))
 
@@ -139,9 +139,9 @@ def check_control_plane(judge: Judge, cluster: Cluster) -> None:
             if labels_of(workload).get("release") == name
         }
         if "vcluster" not in workloads:
-            judge.unsure(subject, "its Service exists, but no StatefulSet or Deployment has its labels")
+            judge.inconclusive(subject, "its Service exists, but no StatefulSet or Deployment has its labels")
         elif workloads["vcluster"]["spec"].get("replicas") == 0:
-            judge.skip(subject, "it is paused")
+            judge.skipped(subject, "it is paused")
         else:
             gaps = list(_redundancy_gaps(workloads["vcluster"], workloads.get("vcluster-etcd")))
             gaps += _readiness_gaps(judge, subject, workloads["vcluster"], workloads.get("vcluster-etcd"))
@@ -159,7 +159,7 @@ def _readiness_gaps(judge: Judge, subject: ObjectRef, control_plane: Object, etc
         if not ready < needed <= replicas:
             continue
         if clock.wall() - datetime.fromisoformat(workload["metadata"]["creationTimestamp"]) < _STARTUP:
-            judge.skip(f"the readiness of {subject}", f"its {part} is still starting", about=subject)
+            judge.skipped(f"the readiness of {subject}", f"its {part} is still starting", about=subject)
         else:
             remedy = f"read the events and logs of the pods of {name_of(workload)}"
             yield Gap(code, f"its {part} has {ready} of {replicas} replicas ready", remedy)

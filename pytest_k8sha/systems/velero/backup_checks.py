@@ -63,7 +63,7 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     excludes. An object modified after the backup started only has to be present; one created after that is ignored."""
     for problem in stored.problems:
         remedy = "create a new backup, and read the log of this one"
-        judge.bad(stored.ref, seen=str(problem), remedy=remedy, code="unreadable-backup")
+        judge.failed(stored.ref, seen=str(problem), remedy=remedy, code="unreadable-backup")
     if stored.problems:
         return
     live, unlisted = backups.inventory(cluster)
@@ -77,18 +77,18 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     expected_objects = {}
     for key, obj in sorted(present.items()):
         if key.kind in plan.excluded:
-            judge.skip(key, "the plan excludes its kind")
+            judge.skipped(key, "the plan excludes its kind")
         elif not plan.labels.items() <= labels_of(obj).items():
-            judge.skip(key, "the plan excludes it by its labels")
+            judge.skipped(key, "the plan excludes it by its labels")
         elif why := normalize.changed_after_backup(obj, began, in_backup=key in stored.objects):
-            judge.skip(key, why)
+            judge.skipped(key, why)
         elif plan.labels and normalize.changed_after_backup(obj, began, in_backup=True):
-            judge.unsure(key, "it is not in the backup and has changed since; its labels at the time are unknown")
+            judge.inconclusive(key, "it is not in the backup and has changed since; its labels at the time are unknown")
         else:
             expected_objects[key] = expected.comparable(obj)
     judge.control(bool(expected_objects), "the backup is younger than the objects")
     for kind, reason in unlisted.items():
-        judge.unsure(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
+        judge.inconclusive(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
     stored_objects = {key: expected.comparable(obj) for key, obj in stored.objects.items() if key in expected_objects}
     comparison = completeness.compare(expected_objects, stored_objects)
     remedy = "include the object in the backup, or exclude it in the plan"
@@ -138,7 +138,7 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
         remedy = "recreate it on the same bucket: without it no restore finds the backup"
         ref = ObjectRef("BackupStorageLocation", location_name, plan.namespace, API)
         subject = f"storage location {location_name}"
-        judge.bad(subject, seen="it does not exist", remedy=remedy, code="missing-storage-location", about=ref)
+        judge.failed(subject, seen="it does not exist", remedy=remedy, code="missing-storage-location", about=ref)
     if now is None:
         return
     # A backup spans an interval. Its age counts from its start, and timestamps have one-second resolution.
@@ -159,14 +159,14 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
     subject = ObjectRef.for_name("Velero's clock")
     newest_skew = max(filter(None, map(_skew, locations)), key=lambda sample: sample[0], default=None)
     if newest_skew is None:
-        judge.unsure(subject, "no storage location reports it, so the age of backups cannot be determined")
+        judge.inconclusive(subject, "no storage location reports it, so the age of backups cannot be determined")
         return None
     skew = newest_skew[1]
     least = max(skew.lo, min(0.0, skew.hi))
     judge.measure("Velero's clock less the API server's", least, "s", skew.lo, skew.hi)
     if skew.off > plan.max_age:
         problem = f"it and the API server's are {skew.off:.0f} s apart, more than the objective"
-        judge.unsure(subject, f"{problem}: the age cannot be determined")
+        judge.inconclusive(subject, f"{problem}: the age cannot be determined")
         return None
     return control_plane.clock(cluster) + skew
 
@@ -194,13 +194,15 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
     if phase != "Available":
         problem = " ".join(filter(None, [phase, redact_text(status.get("message", ""))]))
         remedy = "check that the bucket exists and that its credentials are valid"
-        judge.bad(subject, seen=problem, remedy=remedy, code="storage-location-unavailable")
+        judge.failed(subject, seen=problem, remedy=remedy, code="storage-location-unavailable")
     elif not validated_at:
-        judge.unsure(subject, "its phase is Available, but it has no lastValidationTime")
+        judge.inconclusive(subject, "its phase is Available, but it has no lastValidationTime")
     elif abs(now.lo - seconds_of(validated_at)) > max(MAX_STATUS_AGE, 3 * validation_interval):
-        judge.unsure(subject, f"it was available at {validated_at}, and not validated since: check that Velero runs")
+        judge.inconclusive(
+            subject, f"it was available at {validated_at}, and not validated since: check that Velero runs"
+        )
     else:
-        judge.ok(subject, phase)
+        judge.passed(subject, phase)
 
 
 @_check(
@@ -258,7 +260,7 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
                 newest[name] = backup
         if not newest:
             title, problem, remedy = f"{subject}: backups", "the schedule has no completed backup", "read Velero's log"
-            judge.bad(title, seen=problem, remedy=remedy, name=subject, code="no-completed-backup", about=namespace)
+            judge.failed(title, seen=problem, remedy=remedy, name=subject, code="no-completed-backup", about=namespace)
             continue
         last[space] = max(seconds_of(b["status"]["startTimestamp"]) for b in newest.values())
         kept = max(float(duration(b["spec"].get("ttl") or "0s")) for b in newest.values())

@@ -63,7 +63,9 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
     if not (due or rules or attempted):
         raise NotEvaluated(f"neither the backup {stored.name} nor a pod in it declares a hook")
     if hook_status is None:
-        judge.unsure(f"{name}: hooks", "it has no hookStatus: its Velero is too old, or it failed before the hooks ran")
+        judge.inconclusive(
+            f"{name}: hooks", "it has no hookStatus: its Velero is too old, or it failed before the hooks ran"
+        )
         return
     expected, pod_names = sum(due.values()), ", ".join([*due][:3]) or "pods that are not in the backup"
     if expected or attempted:
@@ -77,13 +79,15 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
     for rule in rules:
         hook = ObjectRef.for_name(f"{name}: hook {rule.get('name')}")
         if names[rule.get("name")] > 1:
-            judge.unsure(hook, "another one has its name, and Velero reports only one of them")
+            judge.inconclusive(hook, "another one has its name, and Velero reports only one of them")
         elif any(_fits(rule, pod) for _, pod in pods):
-            judge.ok(hook, "it selects pods")
+            judge.passed(hook, "it selects pods")
         elif failed:
-            judge.unsure(hook, "it selects no pod in the backup, but a pod whose hook failed may be missing from it")
+            judge.inconclusive(
+                hook, "it selects no pod in the backup, but a pod whose hook failed may be missing from it"
+            )
         else:
-            judge.bad(hook, seen="it selects no pod", remedy="correct its selector", code="hook-selects-no-pod")
+            judge.failed(hook, seen="it selects no pod", remedy="correct its selector", code="hook-selects-no-pod")
 
 
 def judge_restore_hooks(
@@ -97,10 +101,10 @@ def judge_restore_hooks(
         return
     subject, restore = "hooks of the restore", ObjectRef.for_name("Restore")
     if "nodes:real" not in cluster.capabilities.known:
-        judge.skip(subject, "the nodes are simulated, and run no command")
+        judge.skipped(subject, "the nodes are simulated, and run no command")
     elif attempted < len(due) and not failed:
         reason = f"{len(due)} pods declare a command, such as {due[0]}, and Velero attempted {attempted}"
-        judge.unsure(ObjectRef.for_name(subject), reason)
+        judge.inconclusive(ObjectRef.for_name(subject), reason)
     else:
         tally, remedy = f"{failed} of {attempted} failed", "correct the command"
         judge.that(not failed, subject, seen=tally, remedy=remedy, name="Restore", code="hooks-failed", about=restore)

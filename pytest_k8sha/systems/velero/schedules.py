@@ -67,7 +67,7 @@ def omissions_of(
             c.takes(resource, plan.labels) and (resource or known_resources >= {*c.excluded}) for c in chosen.values()
         ):
             subject = ObjectRef.for_name(f"kind {kind}")
-            judge.unsure(subject, f"a schedule may leave it out, and it could not be read: {reason}")
+            judge.inconclusive(subject, f"a schedule may leave it out, and it could not be read: {reason}")
     populated = set[str]()
     pods = [obj for key, obj in live.items() if (key.group, key.kind) == ("", "Pod")]
     for key, obj in sorted(live.items()):
@@ -82,7 +82,9 @@ def omissions_of(
                 if resource == CLAIMS and _skips(judge, name, choice, key, live):
                     missing_parts.setdefault((name, key.namespace), f"leaves out the data of {key}")
             elif resource == CLAIMS and "Pod." in unlisted:
-                judge.unsure(key, f"{name} excludes it unless an included pod mounts it, and pods could not be read")
+                judge.inconclusive(
+                    key, f"{name} excludes it unless an included pod mounts it, and pods could not be read"
+                )
             else:
                 missing_parts.setdefault((name, key.namespace), f"leaves out {key}")
     for space in plan.namespaces:
@@ -102,7 +104,9 @@ def _choice(judge: Judge, cluster: Cluster, schedule: Mapping[str, Any], plan: V
         policy = policies.read(cluster, plan.namespace, policy_name)
     except K8shaError as error:
         name = schedule["metadata"]["name"]
-        judge.unsure(f"schedule {name}", f"what its resource policy leaves out is not known: {error}", about=schedule)
+        judge.inconclusive(
+            f"schedule {name}", f"what its resource policy leaves out is not known: {error}", about=schedule
+        )
         return choice
     return choice.under(policy, cluster.kinds) if policy else None
 
@@ -116,9 +120,11 @@ def _skips(judge: Judge, name: str, choice: Choice, key: Key, live: Mapping[Key,
     persistent_volume = live.get(Key("", "PersistentVolume", "", volume))
     action = choice.action(live[key], persistent_volume) if persistent_volume else ""
     if persistent_volume is None:
-        judge.unsure(f"{key}: data", f"{name} has rules for volumes, and this one could not be read", about=key)
+        judge.inconclusive(f"{key}: data", f"{name} has rules for volumes, and this one could not be read", about=key)
     elif action == "custom":
-        judge.unsure(f"{key}: data", f"{name} leaves them to a plugin, whose result Velero does not report", about=key)
+        judge.inconclusive(
+            f"{key}: data", f"{name} leaves them to a plugin, whose result Velero does not report", about=key
+        )
     return action == "skip"
 
 

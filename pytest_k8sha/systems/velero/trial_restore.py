@@ -90,7 +90,9 @@ def restores(
         reason = "a trial restore in the same cluster skips the application's disks"
         excluded |= {VOLUMES: reason, CLAIMS: reason}
         for key in disks:
-            judge.unsure(f"{key}: files", "its disk was skipped, so the restore of its files was not tested", about=key)
+            judge.inconclusive(
+                f"{key}: files", "its disk was skipped, so the restore of its files was not tested", about=key
+            )
     if source:
         _await_backup(cluster, stored, plan)
     mapping = {name: cluster.create_namespace("k8sha-restore") for name in plan.namespaces}
@@ -204,7 +206,7 @@ def _without(judge: Judge, stored: Stored, left: Mapping[str, str], namespaces: 
     skipped = {key: left[stored.resources[key]] for key in sorted(stored.objects) if stored.resources[key] in left}
     for key, reason in skipped.items():
         if not namespaces or key.namespace in namespaces:
-            judge.skip(key, reason)
+            judge.skipped(key, reason)
     return replace(stored, held={key: obj for key, obj in stored.objects.items() if key not in skipped})
 
 

@@ -51,7 +51,7 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
         raise NotEvaluated(f"no claim of the backup {stored.name} has a volume")
     for key in claims:
         if not stored.has_volume_info:
-            judge.unsure(
+            judge.inconclusive(
                 key,
                 f"the backup has no {stored.name}-volumeinfo.json.gz, so it is unknown whether the data was saved; "
                 "Velero writes this file since 1.13, and this check supports backups of 1.15 or newer",
@@ -79,11 +79,11 @@ def judge_restored_files(  # noqa: PLR0913, RUF100
         restored = replace(key, namespace=mapping[key.namespace])
         subject = Subject(f"{restored}: files", restored)
         if "nodes:real" not in cluster.capabilities.known:
-            judge.skip(subject, "the nodes are simulated, and have no files")
+            judge.skipped(subject, "the nodes are simulated, and have no files")
         elif SNAPSHOT in _methods(stored, key):
-            judge.unsure(subject, "a trial restore creates no volumes from snapshots, so this was not tested")
+            judge.inconclusive(subject, "a trial restore creates no volumes from snapshots, so this was not tested")
         elif source.ceiling < Impact.DISRUPT:  # a different cluster, so only its objects must be restored
-            judge.skip(subject, f"cluster {source.name} has the impact ceiling {source.ceiling}: files are not read")
+            judge.skipped(subject, f"cluster {source.name} has the impact ceiling {source.ceiling}: files are not read")
         else:
             try:
                 verdict, reason = compared(_tree(source, key, plan), _tree(cluster, restored, plan), stored)
@@ -181,6 +181,6 @@ def _best_result(entries: Iterable[Mapping[str, Any]]) -> tuple[Verdict, str]:
 
 def _report(judge: Judge, subject: Key | Subject, verdict: Verdict, reason: str, remedy: str, code: str) -> None:
     if verdict is Verdict.INCONCLUSIVE:
-        judge.unsure(subject, reason)
+        judge.inconclusive(subject, reason)
     else:
         judge.that(verdict is Verdict.PASSED, subject, seen=reason, remedy=remedy, code=code)

@@ -73,6 +73,6 @@ def report(judge: Judge, effects: Iterable[Effect], otherwise: str) -> None:
     unique = list(dict.fromkeys(effects))
     judge.add(effect.as_finding() for effect in unique)
     if all(effect.verdict is Verdict.NOT_EVALUATED for effect in unique):
-        judge.ok("the change", otherwise)
+        judge.passed("the change", otherwise)
     rows = [{"subject": str(e.subject), "effect": e.text, "verdict": str(e.verdict)} for e in unique]
     judge.table("change effects", rows)

@@ -22,7 +22,7 @@ def test_objects_elsewhere(cluster, judge):
     role = {"metadata": {"name": nonce("left")}, "rules": []}
     made_role = cluster.resource("rbac.authorization.k8s.io/v1", "ClusterRole").create(role)
     for object_ in (made, made_role):
-        judge.ok(object_["metadata"]["name"])
+        judge.passed(object_["metadata"]["name"])
 
 
 @check("TST-OBJ-003", "A workload can be made and runs", severity="low", impact="exercise")
@@ -32,7 +32,7 @@ def test_a_workload(cluster, namespace, judge, eventually):
     body = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "left"}, "spec": spec}
     cluster.apply([body], namespace)
     eventually(lambda: len(cluster.resource("v1", "Pod").list(namespace)) == 2, what="two pods")
-    judge.ok("left")
+    judge.passed("left")
 
 
 @check("TST-OBJ-004", "A certificate can be asked for", severity="low", impact="exercise")
@@ -48,7 +48,7 @@ def test_a_certificate(cluster, judge):
     made = cluster.resource("certificates.k8s.io/v1", "CertificateSigningRequest").create(
         {"metadata": {"name": nonce("left")}, "spec": spec}
     )
-    judge.ok(made["metadata"]["name"])
+    judge.passed(made["metadata"]["name"])
 
 
 @check("TST-OBJ-005", "A node can lose its heartbeat", severity="low", impact="disrupt")
@@ -56,7 +56,7 @@ def test_a_fault(cluster, judge):
     node = cluster.resource("v1", "Node").list()[0]["metadata"]["name"]
     cluster.faults.stop_heartbeat(node)
     try:
-        judge.ok(node)
+        judge.passed(node)
         for number in range(10):
             cluster.resource("v1", "ConfigMap").create(config_map(nonce("left"), str(number)), "default")
     finally:
@@ -66,4 +66,4 @@ def test_a_fault(cluster, judge):
 @check("TST-TEN-001", "Tenants can be made", severity="low", impact="exercise")
 def test_tenants(tenants, judge):
     for tenant in tenants:
-        judge.ok(tenant.name)
+        judge.passed(tenant.name)

@@ -16,7 +16,7 @@ from pytest_k8sha import check
 @check("OWN-API-001", "The schema can be read", severity="high", impact="observe")
 def test_schema(cluster, judge):
     cluster.client.get("/openapi/v2")
-    judge.bad("Deployment shop/web", seen="a known fault", code="known")
+    judge.failed("Deployment shop/web", seen="a known fault", code="known")
 """
 
 

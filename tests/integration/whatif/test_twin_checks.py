@@ -73,7 +73,7 @@ from pytest_k8sha import check
 @check("APP-OWN-001", "The reports can be deleted", severity="low", impact="disrupt")
 def test_delete(cluster, judge):
     cluster.resource("apps/v1", "Deployment").delete("reports", "default")
-    judge.ok("reports")
+    judge.passed("reports")
 """
 
 

@@ -19,8 +19,8 @@ def observe(monkeypatch, results, timeout, missing=()):
 
 def test_the_wait_lasts_until_the_operator_has_formed_the_database(monkeypatch):
     alone, replicating = Judge(), Judge()
-    alone.bad("orders", seen="it has one member", code="no-replica")
-    replicating.ok("orders", "it replicates")
+    alone.failed("orders", seen="it has one member", code="no-replica")
+    replicating.passed("orders", "it replicates")
     results = [(Judge(), NotEvaluated("no database")), (alone, None), (replicating, None), "later"]
     assert observe(monkeypatch, results, 30) == ["later"]
 

@@ -41,7 +41,7 @@ def loss(name: str, *effects: Effect) -> Outcome:
 def checked(number: int, *outcomes: Outcome) -> dict[str, Any]:
     judge = Judge()
     findings.report(judge, outcomes, {name for outcome in outcomes for name in outcome.effects}, ())
-    judge.skip("the copy", GAP)
+    judge.skipped("the copy", GAP)
     fields = {"findings": [f.as_dict() for f in judge.findings], "subjects": judge.count(), "tables": judge.tables}
     return result(judge.conclude()[0], f"AVL-WIF-00{number}", suite="availability", unfinished="", **fields)
 

@@ -21,17 +21,17 @@ def test_zero_subjects_never_pass() -> None:
 def test_only_subjects_to_which_the_rule_does_not_apply() -> None:
     """A rule that applies to no subject is not evaluated, not passed."""
     judge = Judge()
-    judge.skip("a", "no quota")
+    judge.skipped("a", "no quota")
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
 
 
 def test_a_pass_says_what_it_is_not_about() -> None:
     """The reason of a pass counts the skipped subjects, and names them with their reasons."""
     judge = Judge()
-    judge.ok("a")
+    judge.passed("a")
     assert "skipped" not in judge.conclude()[1]
-    judge.skip("Pod b", "no quota")
-    judge.skip("Pod c", "no limit")
+    judge.skipped("Pod b", "no quota")
+    judge.skipped("Pod c", "no limit")
     verdict, reason = judge.conclude()
     assert verdict is Verdict.PASSED
     assert [part for part in ("2 skipped", "Pod b", "no quota", "Pod c", "no limit") if part not in reason] == []
@@ -40,7 +40,7 @@ def test_a_pass_says_what_it_is_not_about() -> None:
 def test_a_failed_control_proves_nothing() -> None:
     """When the positive control fails, denials that were seen do not make a pass."""
     judge = Judge()
-    judge.ok("a", "denied")
+    judge.passed("a", "denied")
     assert not judge.control(False, "the admin reads the secret", remedy="bind the admin")
     verdict, reason = judge.conclude()
     assert verdict is Verdict.INCONCLUSIVE
@@ -51,7 +51,7 @@ def test_a_failed_control_proves_nothing() -> None:
 def test_a_seen_breach_survives_a_later_error() -> None:
     """What was seen to be broken stays failed, whatever happened later."""
     judge = Judge(rule="r")
-    judge.bad("a", seen="open")
+    judge.failed("a", seen="open")
     verdict, reason = judge.conclude(ApiError(500, method="GET", path="/"))
     assert verdict is Verdict.FAILED
     assert "a: open" in reason
@@ -71,21 +71,21 @@ def test_a_seen_breach_survives_a_later_error() -> None:
 def test_how_a_check_may_end(error: Exception, verdict: Verdict) -> None:
     """Only an assertion fails a check; every error leaves it open, even after subjects were fine."""
     judge = Judge()
-    judge.ok("a")
+    judge.passed("a")
     assert judge.conclude(error)[0] is verdict
 
 
-@given(st.lists(st.sampled_from(["ok", "bad", "unsure", "skip"])))
+@given(st.lists(st.sampled_from(["passed", "failed", "inconclusive", "skipped"])))
 def test_a_pass_needs_subjects_and_nothing_else(steps: list[str]) -> None:
     """For any course of a check: passed exactly when at least one subject is fine and none is bad or unsure."""
     judge = Judge()
     for step in steps:
         {
-            "ok": lambda: judge.ok("s", ""),
-            "bad": lambda: judge.bad("s", seen="b"),
-            "unsure": lambda: judge.unsure("s", "u"),
-            "skip": lambda: judge.skip("s", "n"),
+            "passed": lambda: judge.passed("s", ""),
+            "failed": lambda: judge.failed("s", seen="b"),
+            "inconclusive": lambda: judge.inconclusive("s", "u"),
+            "skipped": lambda: judge.skipped("s", "n"),
         }[step]()
     verdict, _ = judge.conclude()
-    assert (verdict is Verdict.PASSED) == ("ok" in steps and "bad" not in steps and "unsure" not in steps)
-    assert (verdict is Verdict.FAILED) == ("bad" in steps)
+    assert (verdict is Verdict.PASSED) == ("passed" in steps and "failed" not in steps and "inconclusive" not in steps)
+    assert (verdict is Verdict.FAILED) == ("failed" in steps)

@@ -70,7 +70,7 @@ def test_redacted_policies_give_no_verdict() -> None:
     evaluation.start()
     policies = {"items": [{"spec": {"action": "redacted-0123456789abcdef"}}]}
     cluster.guard.observer.answered("GET", "/apis/mesh.test/v1/policies", policies)
-    judge.ok("acme")
+    judge.passed("acme")
     evaluation.revise()
     assert judge.conclude()[0] == "not evaluated"
 

@@ -96,15 +96,15 @@ def report(
     for key, (class_, reason) in sorted(completeness.classes.items()):
         description = f"{class_}: {reason}"
         if class_ is Class.EQUAL:
-            judge.ok(key, str(class_))
+            judge.passed(key, str(class_))
         elif class_ is Class.UNKNOWN:
-            judge.unsure(key, description)
+            judge.inconclusive(key, description)
         elif class_ is Class.SKIPPED or (class_ is Class.EXTRA and extra_allowed):
-            judge.skip(key, description)
+            judge.skipped(key, description)
         elif class_ is Class.DIFFERENT and remedy_of_different:
-            judge.bad(key, seen=f"the backup differs in {reason}", remedy=remedy_of_different, code=_CODES[class_])
+            judge.failed(key, seen=f"the backup differs in {reason}", remedy=remedy_of_different, code=_CODES[class_])
         else:
-            judge.bad(key, seen=description, remedy=remedy, code=_CODES[class_])
+            judge.failed(key, seen=description, remedy=remedy, code=_CODES[class_])
     judge.table("completeness", [{"class": str(class_), "objects": completeness.counts[class_]} for class_ in Class])
     if completeness.orphans:
         judge.measure("objects that lost their owners", len(completeness.orphans), "objects")

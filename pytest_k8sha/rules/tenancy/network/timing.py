@@ -73,11 +73,13 @@ def judge_times(judge: Judge, survey: Survey) -> None:
     for timed in timings:
         subject, ref = f"policy {timed.policy}", written.policy_ref(timed.policy)
         if timed.problem:
-            judge.unsure(subject, timed.problem, about=ref)
+            judge.inconclusive(subject, timed.problem, about=ref)
             continue
         overruling = survey.rules.overruling(timed.way.source, timed.way.target, allowed=True)
         if timed.late and overruling:
-            judge.unsure(subject, f"{'; '.join(timed.late)}; not evaluated: {unevaluated.names(overruling)}", about=ref)
+            judge.inconclusive(
+                subject, f"{'; '.join(timed.late)}; not evaluated: {unevaluated.names(overruling)}", about=ref
+            )
             continue
         text = "; ".join(timed.late) or f"enforced after {timed.written}"
         judge.that(not timed.late, subject, seen=text, about=ref, code="enforced-late", namespace=ref.namespace)
@@ -93,7 +95,7 @@ def _tenant(judge: Judge, survey: Survey, namespace: str) -> list[PolicyTiming]:
     policies = [policy for policy in survey.rules.policies if policy.namespace == namespace]
     timings: list[PolicyTiming] = []
     for number, policy in enumerate(sorted(policies, key=str)):
-        skip = partial(judge.skip, f"policy {policy}", about=written.policy_ref(str(policy)))
+        skip = partial(judge.skipped, f"policy {policy}", about=written.policy_ref(str(policy)))
         if number >= MAX_TIMED_POLICIES:
             skip(f"only {MAX_TIMED_POLICIES} policies of a tenant are timed")
             continue

@@ -106,7 +106,7 @@ def test_renamed_dropped_and_excluded_tables_are_named() -> None:
 )
 def test_a_dump_that_shares_no_row_does_not_pass(source: dict[str, Table], restored: dict[str, Table]) -> None:
     judge = Judge()
-    judge.ok("restore time")
+    judge.passed("restore time")
     report_tables(judge, ApplicationPlan(namespace="shop", cronjob="backup"), source, restored, CUTOFF)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 

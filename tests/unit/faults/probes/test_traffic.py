@@ -124,7 +124,7 @@ def test_what_a_coarse_probe_cannot_judge_is_reported() -> None:
         ("error_rate <= 5%, longest <= 500ms", "rate=40"),
     ):
         judge = Judge()
-        judge.ok(one, "the rest was met")
+        judge.passed(one, "the rest was met")
         Traffic(Cluster.__new__(Cluster), [one], TrialThreshold(objective_text, 60.0, "given by the user")).judge(judge)
         verdict, why = judge.conclude()
         assert verdict is Verdict.INCONCLUSIVE

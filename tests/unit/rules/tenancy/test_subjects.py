@@ -37,10 +37,10 @@ def refs(finding):
 def test_every_verdict_gets_the_objects_of_its_judge() -> None:
     judge = Judge()
     scoped = about_namespace(judge, "shop", BANK)
-    scoped.ok("a")
-    scoped.bad("b", seen="")
-    scoped.unsure("c", "")
-    scoped.skip("d", "")
+    scoped.passed("a")
+    scoped.failed("b", seen="")
+    scoped.inconclusive("c", "")
+    scoped.skipped("d", "")
     assert [(finding.object, finding.related) for finding in judge.findings] == [(SHOP, (BANK,))] * 4
     assert judge.findings[1].namespace == "shop"
 
@@ -48,8 +48,8 @@ def test_every_verdict_gets_the_objects_of_its_judge() -> None:
 def test_the_own_object_of_a_finding_takes_precedence_and_a_control_has_none() -> None:
     judge = Judge()
     scoped = about(about_namespace(judge, "shop", BANK), None, SHOP)
-    scoped.bad("a", seen="", about=BANK)
-    scoped.bad("b", seen="", name="name")
+    scoped.failed("a", seen="", about=BANK)
+    scoped.failed("b", seen="", name="name")
     scoped.control(condition=False, what="c")
     assert [refs(finding) for finding in judge.findings] == [
         ["Namespace bank", "Namespace shop"],
@@ -89,7 +89,7 @@ def test_access_across_tenants_refers_to_the_user_both_namespaces_and_the_bindin
 def test_requests_in_several_namespaces_or_at_the_cluster_scope_refer_to_the_cluster() -> None:
     judge, persona = Judge(), world(USERS, "").tenants[0].developer
     for namespaces in (["shop"], ["shop", "lab"], [""]):
-        about_persona(judge, persona, namespaces).bad("a request", seen="")
+        about_persona(judge, persona, namespaces).failed("a request", seen="")
     assert [World.ref in finding.related for finding in judge.findings] == [False, True, True]
 
 

@@ -68,7 +68,7 @@ class Probed:
         self.log.append("halted")
 
     def judge(self, judge: Judge, subject: object, **_: Any) -> None:
-        judge.ok(subject, "nothing was felt")
+        judge.passed(subject, "nothing was felt")
 
 
 class Removal:

@@ -78,7 +78,7 @@ def test_requests_are_judged_however_a_loss_ends(
             raise WaitTimeout("it answers", waited=timeout, attempts=9, last="refused")
 
         def judge(self, judge: Judge, subject: str, **_: str) -> None:
-            judge.bad(subject, seen="down to the end")
+            judge.failed(subject, seen="down to the end")
 
     @contextmanager
     def probe(_: object, **options: Any) -> Iterator[Down]:
