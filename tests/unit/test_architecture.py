@@ -192,3 +192,15 @@ def test_files_are_replaced_in_one_place() -> None:
     what it has, to go on with it."""
     users = {str(p.relative_to(PACKAGE)) for p in with_words(r"mkstemp|\.part\"")}
     assert users == {"core/files.py", "clusters/run.py", "clusters/providers/local/download.py"}
+
+
+def test_no_field_hides_a_name_that_its_class_needs_in_an_annotation() -> None:
+    """pydantic reads annotations late, and then finds the field's default instead of the function or type."""
+    hidden = []
+    for path in PACKAGE.rglob("*.py"):
+        text = path.read_text()
+        for node in ast.walk(ast.parse(text)) if "pydantic" in text else ():
+            fields = [f for f in node.body if isinstance(f, ast.AnnAssign)] if isinstance(node, ast.ClassDef) else []
+            used = {name.id for field in fields for name in ast.walk(field.annotation) if isinstance(name, ast.Name)}
+            hidden += [f"{path}:{field.lineno}" for field in fields if field.value and field.target.id in used]
+    assert hidden == []
